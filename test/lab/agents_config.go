@@ -73,6 +73,9 @@ func (a *Agents) buildConfig(node string) (configSection, error) {
 		config["automation"] = UnlimitedFailovers()
 	}
 
+	if a.Isolation.isUnprivileged() {
+		config["realtime"] = false
+	}
 	if a.Readers {
 		config["readers"] = a.readersConfig()
 	}
@@ -128,6 +131,9 @@ func (a *Agents) readersConfig() configSection {
 // endpointsConfig returns the endpoints section of the agent configuration.
 func (a *Agents) endpointsConfig() []configSection {
 	all := slices.Clone(a.ExtraEndpoints)
+	if a.Isolation == Loopback {
+		all = append(all, a.primaryFileEndpoint())
+	}
 	if a.Store == StoreExternal {
 		all = append(all, configSection{"name": AppEndpoint, "check": "1s",
 			"etcd": configSection{"endpoints": a.storeEndpoints(), "key": appKey, "tls": a.storeTLS()}})
@@ -175,7 +181,7 @@ func (a *Agents) writeCertificates() error {
 	}
 	addresses := map[string][]netip.Addr{}
 	for _, n := range append(a.Nodes(), a.StoreHosts()...) {
-		addresses[n] = []netip.Addr{a.host(n).IPv4(), a.host(n).IPv6()}
+		addresses[n] = a.ownAddresses(n)
 		if a.HostedWitness {
 			addresses[HostedWitnessName] = append(addresses[HostedWitnessName], addresses[n]...)
 		}

@@ -25,6 +25,9 @@ var databaseClusterNames = [...]string{clusterName, "billing", "orders", "search
 
 func (l *Layout) plan() clusterPlan {
 	switch {
+	case l.Isolation == Loopback:
+		_, offset := l.loopbackRange()
+		return clusterPlan{name: clusterName, nodeNames: dataNodeNames[:], firstHost: 11, portOffset: offset}
 	case l.Service == nil:
 		return clusterPlan{name: databaseClusterNames[l.Instance], nodeNames: dataNodeNames[:], firstHost: 11,
 			vip: 50 + l.Instance, portOffset: 10 * l.Instance}

@@ -35,6 +35,9 @@ func (d *DataDirs) accountsSQL() (string, error) {
 	for _, n := range d.Nodes() {
 		from = append(from, d.host(n).IPv4().String(), d.host(n).IPv6().String())
 	}
+	if d.Isolation == Loopback {
+		from = []string{loopbackSource}
+	}
 	statements := []string{"FLUSH PRIVILEGES"} // the initializing server starts without the grant tables loaded
 	statements = append(statements, driver.AccountSQL(db.Accounts{
 		Agent:       db.Account{User: agentUser, Password: d.Secrets.Agent},
@@ -43,6 +46,11 @@ func (d *DataDirs) accountsSQL() (string, error) {
 		ClientHosts: from,
 	})...)
 
+	if d.Flavor == flavor.MariaDB && os.Geteuid() != 0 {
+		// unix_socket authentication would reject this user. With skip_name_resolve, the account works
+		// only through the socket, which is in a private directory.
+		statements = append(statements, "ALTER USER root@localhost IDENTIFIED BY ''")
+	}
 	statements = append(statements, d.requireTLSStatements(from)...)
 	statements = append(statements, load.Schema()...)
 	app := fmt.Sprintf("CREATE USER %%s@'%%%%' IDENTIFIED BY '%s'", d.Secrets.App)
@@ -71,7 +79,7 @@ func (d *DataDirs) initializeTemplate(ctx context.Context, sql string) error {
 		return err
 	}
 	if d.Flavor == flavor.MySQL {
-		err := process.Run(ctx, d.Program, "--no-defaults", "--initialize-insecure",
+		err := process.RunInLab(ctx, d.Dir, d.Program, "--no-defaults", "--initialize-insecure",
 			"--user=root", "--skip-log-bin",
 			"--datadir="+d.path("template"), "--tmpdir="+d.path("tmp"), "--secure-file-priv=NULL",
 			"--character-set-server=utf8mb4",
@@ -89,7 +97,7 @@ func (d *DataDirs) initializeTemplate(ctx context.Context, sql string) error {
 	if err := writeFile(cnf, []byte(settings), 0o640); err != nil {
 		return err
 	}
-	return process.Run(ctx, d.serverTool("mariadb-install-db"), "--defaults-file="+cnf, "--tmpdir="+d.path("tmp"),
+	return process.RunInLab(ctx, d.Dir, d.serverTool("mariadb-install-db"), "--defaults-file="+cnf, "--tmpdir="+d.path("tmp"),
 		"--auth-root-authentication-method=socket", "--auth-root-socket-user=root",
 		"--skip-test-db", "--skip-name-resolve", "--force", // the machine's host name may not resolve
 		"--extra-file="+accounts)

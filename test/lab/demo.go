@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/test/lab/load"
@@ -21,17 +22,17 @@ const demoWidth = 100
 // for the failover, and then runs a switchover back to the original primary. At the end, it compares the
 // data and removes the lab. Unless verbose is set, the output fits one screen.
 func Demo(ctx context.Context, o Options, verbose bool, out io.Writer) error {
-	return runInDemoLab(ctx, o, verbose, out, func(l *Lab) error { return l.runDemo(ctx, verbose, out) })
+	return demo{databaseDemo, o, verbose}.run(ctx, out)
 }
 
-// runInDemoLab runs a demo in a temporary lab, and tells the user what to expect.
-func runInDemoLab(ctx context.Context, o Options, verbose bool, out io.Writer, demo func(*Lab) error) error {
-	fmt.Fprintln(out, "Starting a temporary cluster in network namespaces. This takes about half a minute.")
-	progress, hint := io.Discard, " `baton lab demo --verbose` also shows the steps of every node."
-	if verbose {
-		progress, hint = out, ""
+// runInLab runs a demo in a temporary lab, and tells the user what to expect.
+func (d demo) runInLab(ctx context.Context, out io.Writer, show func(*Lab) error) error {
+	fmt.Fprintln(out, "Starting a temporary cluster. This takes about half a minute.")
+	hint := " `baton lab demo --verbose` also shows the steps of every node."
+	if d.Verbose {
+		hint = ""
 	}
-	if err := WithLab(ctx, o, progress, demo); err != nil {
+	if err := WithLab(ctx, d.Options, d.progress(out), show); err != nil {
 		return err
 	}
 	fmt.Fprintln(out, "\nThe cluster was removed."+hint)
@@ -44,8 +45,12 @@ func (l *Lab) runDemo(ctx context.Context, verbose bool, out io.Writer) error {
 		return err
 	}
 
-	fmt.Fprintf(out, "\n1. Failover: killing %s on the primary %s while clients write through the VIP %s.\n",
-		l.dialect().displayName, first, l.WriterVIPs()[0])
+	route := "a template endpoint"
+	if l.Isolation != Loopback {
+		route = "the VIP " + l.ClientTarget()
+	}
+	fmt.Fprintf(out, "1. Failover: killing %s on the primary %s while clients write through %s.\n",
+		l.dialect().displayName, first, route)
 	failover, err := l.runDemoDrill(ctx, Fault{Name: "crash", MovesPrimary: true}, first, verbose, out)
 	if err != nil {
 		return err
@@ -71,7 +76,12 @@ func (l *Lab) runDemo(ctx context.Context, verbose bool, out io.Writer) error {
 
 // runDemoDrill runs a drill that changes the primary, and prints its result.
 func (l *Lab) runDemoDrill(ctx context.Context, f Fault, target string, verbose bool, out io.Writer) (Verdict, error) {
-	v, err := l.RunDrill(ctx, f, target, load.Options{PingFirst: true})
+	clients := load.Options{PingFirst: true}
+	if l.Isolation == Loopback {
+		// No gate pauses the clients, so a switchover must wait for a moment without requests.
+		clients.Workers, clients.PlainClients, clients.WriteInterval = 2, -1, 25*time.Millisecond
+	}
+	v, err := l.RunDrill(ctx, f, target, clients)
 	if err != nil {
 		return v, err
 	}

@@ -14,17 +14,17 @@ import (
 // DemoHAProxy demonstrates the failover of a service in a temporary lab that runs HAProxyExample.
 // It removes the lab at the end.
 func DemoHAProxy(ctx context.Context, o Options, verbose bool, out io.Writer) error {
-	fmt.Fprintln(out, "Starting two HAProxy hosts and three database hosts in network namespaces. This takes a minute.")
-	progress := io.Discard
-	if verbose {
-		progress = out
-	}
-	c, err := UpExample(ctx, HAProxyExample(), o, progress)
+	return demo{haproxyDemo, o, verbose}.run(ctx, out)
+}
+
+func (d demo) runInHAProxyLab(ctx context.Context, out io.Writer) error {
+	fmt.Fprintln(out, "Starting two HAProxy hosts and three database hosts. This takes a minute.")
+	c, err := UpExample(ctx, HAProxyExample(), d.Options, d.progress(out))
 	if err != nil {
 		return err
 	}
-	if err := c.RunHAProxyDemo(ctx, verbose, out); err != nil {
-		return errors.Join(c.Lab.wrapWithSavedLogs(err), c.Lab.Down(ctx))
+	if err := c.RunHAProxyDemo(ctx, d.Verbose, out); err != nil {
+		return c.Lab.downAfterFailure(ctx, err)
 	}
 	if err := c.Lab.Down(ctx); err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 func DemoSites(ctx context.Context, o Options, verbose bool, out io.Writer) error {
 	o = o.withSitesOf(ThreeSites())
 	o.Defaults, o.Profile = true, string(config.BalancedProfile)
-	return runInDemoLab(ctx, o, verbose, out, func(l *Lab) error { return l.RunSitesDemo(ctx, verbose, out) })
+	return demo{sitesDemo, o, verbose}.run(ctx, out)
 }
 
 // withSitesOf returns o with the nodes, sites and round trip of layout.

@@ -21,8 +21,15 @@ type labEnv struct {
 
 // start starts a program on a host. The output goes to a log file in that host's directory.
 func (g labEnv) start(host, name, log string, args []string, env ...string) (process.Process, error) {
-	return process.Start(process.Spec{LabDir: g.Dir, Name: name, Namespace: g.net.Namespace(host),
-		Log: g.path(host, log), Args: args, Env: env, BootIDFile: g.bootIDFile(host)})
+	spec := process.Spec{LabDir: g.Dir, Name: name, Namespace: g.net.Namespace(host),
+		Log: g.path(host, log), Args: args, Env: env, BootIDFile: g.bootIDFile(host)}
+	if g.IsDemo { // a killed agent leaves its temporary files behind
+		spec.Env = append(spec.Env, "TMPDIR="+g.path("tmp"))
+	}
+	if g.Isolation == Loopback { // in the machine's own network, an agent must be unable to change the firewall
+		spec.Namespace, spec.Unprivileged = "", true
+	}
+	return process.Start(spec)
 }
 
 // StartOnHost starts an additional program on a host, with its output in NAME.log. Down and a power

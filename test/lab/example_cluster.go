@@ -46,7 +46,7 @@ func UpExample(ctx context.Context, e Example, o Options, progress io.Writer) (*
 		func() error { return ForEachParallel(c.Nodes(), func(n string) error { return c.startHost(short, n) }) },
 		func() error { _, err := c.WaitSteady(short); return err },
 	); err != nil {
-		return nil, errors.Join(l.wrapWithSavedLogs(err), l.Down(ctx))
+		return nil, l.downAfterFailure(ctx, err)
 	}
 	return c, nil
 }

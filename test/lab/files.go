@@ -91,13 +91,15 @@ func (l *Layout) save() error {
 }
 
 // LockFile takes an exclusive lock on the file. It waits while another process holds the lock.
-func LockFile(path string) (unlock func(), err error) {
+func LockFile(path string) (unlock func(), err error) { return flock(path, unix.LOCK_EX) }
+
+func flock(path string, how int) (unlock func(), err error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("lock: %w", err)
 	}
 	for err = unix.EINTR; errors.Is(err, unix.EINTR); {
-		err = unix.Flock(int(f.Fd()), unix.LOCK_EX)
+		err = unix.Flock(int(f.Fd()), how)
 	}
 	if err != nil {
 		f.Close()

@@ -41,6 +41,8 @@ type Lab struct {
 
 	program protectedProgram
 
+	unlockDemo func() // releases demoLockName; nil unless this process runs a demo in the lab
+
 	hasRunBenchmark bool // keepalived does not repair replication after a run
 }
 

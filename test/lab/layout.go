@@ -165,7 +165,15 @@ func (l *Layout) host(name string) network.Host {
 }
 
 // address returns a host's own IPv4 address.
-func (l *Layout) address(name string) string { return l.host(name).IPv4().String() }
+func (l *Layout) address(name string) string { return l.ownAddresses(name)[0].String() }
+
+// ownAddresses returns the addresses of a host's main interface, with the IPv4 address first.
+func (l *Layout) ownAddresses(name string) []netip.Addr {
+	if l.Isolation == Loopback {
+		return []netip.Addr{l.loopbackAddress(name)}
+	}
+	return []netip.Addr{l.host(name).IPv4(), l.host(name).IPv6()}
+}
 
 // HostAddress returns a host's own IPv4 address. It panics if the name is unknown.
 func (l *Layout) HostAddress(name string) string { return l.address(name) }
@@ -195,8 +203,11 @@ func (l *Layout) nodeByServerID(serverID uint32) string {
 }
 
 // WriterVIPs returns the VIPs through which clients connect to the primary. With routed sites,
-// these are the VIPs of all sites.
+// these are the VIPs of all sites. A loopback lab has none.
 func (l *Layout) WriterVIPs() []netip.Addr {
+	if l.Isolation == Loopback {
+		return nil
+	}
 	if l.RoutedSites {
 		return l.addressesInAllSites(l.plan().vip)
 	}

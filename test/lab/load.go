@@ -38,6 +38,9 @@ func (l *Load) Start(ctx context.Context, o load.Options) (*load.Client, error) 
 		o.Session = map[string]string{"autocommit": "1"} // override the servers' default
 	}
 	o.Dial = l.dialAsClient
+	if l.Isolation == Loopback {
+		o.Addresses, o.Dial = []string{l.primaryFile()}, l.dialPrimaryFile
+	}
 	return load.Start(ctx, o)
 }
 

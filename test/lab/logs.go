@@ -1,6 +1,8 @@
 package lab
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -44,11 +46,16 @@ func (l *Lab) SaveLogs(dir string) (string, error) {
 	return dir, err
 }
 
-// wrapWithSavedLogs saves the logs before the lab is removed, and adds their location to err.
-func (l *Lab) wrapWithSavedLogs(err error) error {
+// downAfterFailure saves the logs, removes the lab, and adds the location of the logs to err. An
+// interrupted demo keeps no logs.
+func (l *Lab) downAfterFailure(ctx context.Context, err error) error {
 	dir, saveErr := l.SaveLogs("")
-	if saveErr != nil {
-		return errors.Join(err, saveErr)
+	downErr := l.Down(ctx)
+	switch {
+	case l.IsDemo && errors.Is(ctx.Err(), context.Canceled): // checked last, because Ctrl-C may end a child process first
+		return cmp.Or(errors.Join(downErr, os.RemoveAll(dir)), errDemoInterrupted)
+	case saveErr == nil:
+		err = fmt.Errorf("%w (logs are in %s)", err, dir)
 	}
-	return fmt.Errorf("%w (logs are in %s)", err, dir)
+	return errors.Join(err, saveErr, downErr)
 }

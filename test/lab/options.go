@@ -128,6 +128,12 @@ type Options struct {
 	// Templates, if set, provides the initial data and the passwords.
 	Templates *TemplateCache `json:"-"`
 
+	// Isolation is the mode of a demo, which by default tries all modes. Other labs leave it empty, and
+	// use network namespaces.
+	Isolation Isolation `json:"isolation,omitempty"`
+	// IsDemo is set by a demo. The next demo removes such a lab if its creator was killed.
+	IsDemo bool `json:"demo,omitempty"`
+
 	Adopt   bool `json:"adopt"`   // set up replication manually first, then let Baton take over
 	Observe bool `json:"observe"` // set up replication manually, and run the agents in observe mode
 }
@@ -140,6 +146,10 @@ const (
 
 // BaseDir is the default parent directory of all labs.
 const BaseDir = "/var/lib/baton-lab"
+
+// maxDirLength limits the path of a lab's directory. A Unix socket path (sun_path) is limited to 107
+// bytes, and the sockets are inside this directory.
+const maxDirLength = 60
 
 var labNamePattern = regexp.MustCompile(`^[a-z0-9]{1,12}$`)
 
@@ -235,10 +245,8 @@ func (o Options) withDefaults() (Options, error) {
 		return o, fmt.Errorf("baton binary %s: %w", o.Binary, err)
 	}
 
-	// A Unix socket path (sun_path) is limited to 107 bytes, and the sockets are inside this
-	// directory.
-	if len(o.Dir) > 60 {
-		return o, fmt.Errorf("lab directory %s: the path is too long for the Unix sockets inside it; use a path of at most 60 bytes", o.Dir)
+	if len(o.Dir) > maxDirLength {
+		return o, fmt.Errorf("lab directory %s: the path is too long for the Unix sockets inside it; use a path of at most %d bytes", o.Dir, maxDirLength)
 	}
 	return o, nil
 }

@@ -63,7 +63,7 @@ func (d databaseProgram) configureAgent(node string, config configSection) error
 		replication := server["replication"].(configSection)
 		replication["tls"], replication["ca"] = true, d.ServerCA()
 	}
-	if !d.Defaults && !flavor.IsMySQL57(d.Version) { // MySQL 5.7 has no administrative port
+	if !d.Defaults && d.Isolation != Loopback && !flavor.IsMySQL57(d.Version) { // MySQL 5.7 has no administrative port
 		server["extra_port"] = d.serverPort() + 1
 	}
 	if d.AgentBinary == "" { // as in the files of `baton init`; older agents refuse these settings

@@ -86,10 +86,11 @@ func (r *Replication) checkReplica(ctx context.Context, replica, primary string)
 		return err
 	}
 	source := status["Source_Host"]
+	isVIP := len(r.WriterVIPs()) > 0 && source == r.WriterVIPs()[0].String()
 	switch {
 	case status == nil:
 		return fmt.Errorf("%s has no replication source", replica)
-	case source != r.address(primary) && source != r.sourceHost(primary) && source != r.WriterVIPs()[0].String():
+	case source != r.address(primary) && source != r.sourceHost(primary) && !isVIP:
 		return fmt.Errorf("%s replicates from %s, but the primary is %s", replica, source, primary)
 	case status["Replica_IO_Running"] != "Yes" || status["Replica_SQL_Running"] != "Yes":
 		return fmt.Errorf("%s: receiver %s, applier %s: %s", replica, status["Replica_IO_Running"],

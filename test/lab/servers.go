@@ -54,6 +54,9 @@ func (s *Servers) commonOptions(node string) string {
 	if slices.Contains(s.OldPlugins, node) {
 		text = flavor.NameTranslator{}.WithOldSemiSyncPlugins().Translate(text)
 	}
+	if s.Isolation == Loopback {
+		text = s.bindToLoopback(node, text)
+	}
 	if s.HostNames {
 		text = strings.ReplaceAll(text, "skip_name_resolve=ON\n", "") // MySQL ignores a later OFF
 	}

@@ -90,8 +90,11 @@ func (l *Lab) WaitForSiteName(ctx context.Context, primary string) (netip.Addr, 
 	})
 }
 
-// ClientTarget returns the name or the first VIP through which the lab's clients connect.
+// ClientTarget returns the name, the file or the first VIP through which the lab's clients connect.
 func (l *Layout) ClientTarget() string {
+	if l.Isolation == Loopback {
+		return l.primaryFile()
+	}
 	if l.RoutedSites {
 		return SiteDNSName
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -42,11 +43,13 @@ func Up(ctx context.Context, o Options, progress io.Writer) (*Lab, error) {
 // create creates the directory of a lab and calls build. If build fails, it removes the lab.
 func create(ctx context.Context, layout *Layout, build func(context.Context, *Lab) error) (*Lab, error) {
 	l := newLab(layout)
-	if _, err := os.Stat(l.Dir); err == nil {
-		return nil, fmt.Errorf("%s already exists: a lab with this name is running or was not cleaned up; remove it with `baton lab down --name %s`", l.Dir, l.Name)
+	if l.Isolation == Loopback {
+		if err := l.checkLoopbackPorts(); err != nil {
+			return nil, err
+		}
 	}
-	if err := os.MkdirAll(l.Dir, 0o750); err != nil {
-		return nil, fmt.Errorf("create the lab directory: %w", err)
+	if err := l.createDir(); err != nil {
+		return nil, err
 	}
 	if err := l.save(); err != nil { // from now on, Down can find the lab
 		return nil, err
@@ -54,14 +57,36 @@ func create(ctx context.Context, layout *Layout, build func(context.Context, *La
 	short, cancel := context.WithTimeout(ctx, upTimeout)
 	defer cancel()
 	if err := build(short, l); err != nil {
-		return nil, errors.Join(l.wrapWithSavedLogs(err), l.Down(ctx))
+		return nil, l.downAfterFailure(ctx, err)
 	}
 	return l, nil
 }
 
+// createDir creates the lab's directory, which must not exist. A demo also takes its lock.
+func (l *Lab) createDir() error {
+	if _, err := os.Stat(l.path(stateFile)); err == nil {
+		return fmt.Errorf("%s already exists: a lab with this name is running or was not cleaned up; remove it with `baton lab down --name %s`", l.Dir, l.Name)
+	}
+	err := os.MkdirAll(filepath.Dir(l.Dir), 0o750)
+	if err == nil {
+		err = os.Mkdir(l.Dir, 0o750)
+	}
+	switch {
+	case errors.Is(err, os.ErrExist):
+		return fmt.Errorf("%s already exists and contains no lab; remove it, or use another --dir", l.Dir)
+	case err != nil:
+		return fmt.Errorf("create the lab directory: %w; use another --dir", err)
+	case l.IsDemo:
+		l.unlockDemo, err = l.lock(demoLockName)
+	}
+	return err
+}
+
 func (l *Lab) build(ctx context.Context, progress io.Writer) error {
 	printf := func(format string, args ...any) { fmt.Fprintf(progress, format+"\n", args...) }
-	printf("creating hosts as network namespaces %s*", l.Network.Prefix)
+	if l.Isolation != Loopback {
+		printf("creating hosts as network namespaces %s*", l.Network.Prefix)
+	}
 	if err := l.buildNetwork(ctx); err != nil {
 		return err
 	}
@@ -103,6 +128,9 @@ func (l *Lab) build(ctx context.Context, progress io.Writer) error {
 }
 
 func (l *Lab) buildNetwork(ctx context.Context) error {
+	if l.Isolation == Loopback {
+		return RunSteps(l.makeDirs, l.writePrimaryFileTemplate)
+	}
 	steps := []func() error{
 		l.makeDirs,
 		// A lab whose directory was removed by hand may have left namespaces.
@@ -142,6 +170,9 @@ func (l *Lab) resetAndStartServers(ctx context.Context) error {
 func (l *Lab) Down(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), downTimeout)
 	defer cancel()
+	if l.unlockDemo != nil {
+		defer l.unlockDemo()
+	}
 	unlock, err := l.lock("lab")
 	if err != nil {
 		return err
@@ -150,7 +181,7 @@ func (l *Lab) Down(ctx context.Context) error {
 	if _, err := os.Stat(l.path(stateFile)); err != nil {
 		return fmt.Errorf("%s does not appear to be a lab directory and was not removed: %w", l.Dir, err)
 	}
-	if l.Parent != nil { // the hosts belong to the parent
+	if l.Parent != nil || l.Isolation.isUnprivileged() { // the hosts belong to the parent, or end with their processes
 		return RunSteps(func() error { return process.KillLabProcesses(ctx, l.Dir, "") }, func() error { return os.RemoveAll(l.Dir) })
 	}
 	return RunSteps(
@@ -178,7 +209,7 @@ func WithLab(ctx context.Context, o Options, progress io.Writer, do func(*Lab) e
 		return err
 	}
 	if err := do(l); err != nil {
-		return errors.Join(l.wrapWithSavedLogs(err), l.Down(ctx))
+		return l.downAfterFailure(ctx, err)
 	}
 	return l.Down(ctx)
 }

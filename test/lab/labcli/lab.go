@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -26,6 +27,11 @@ import (
 // Main runs the lab command in args, which are the arguments after `baton lab`, and returns the
 // exit code.
 func Main(args []string, stdin, stdout, stderr *os.File) int {
+	for _, dir := range []string{"/usr/sbin", "/sbin"} { // an ordinary user's PATH often lacks them
+		if path := filepath.SplitList(os.Getenv("PATH")); !slices.Contains(path, dir) {
+			os.Setenv("PATH", strings.Join(append(path, dir), ":"))
+		}
+	}
 	return cli.Run(newRootCommand, args, stdin, stdout, stderr)
 }
 
@@ -39,8 +45,8 @@ func newRootCommand(e *cli.Env) *cobra.Command {
 		Annotations: map[string]string{cobra.CommandDisplayNameAnnotation: "baton lab"}, // the name that users type
 		Long: `Creates hosts from network namespaces, each with a Baton agent and a real MariaDB or
 MySQL server, HAProxy or nginx, runs real clients, and injects faults by name. A lab has
-no route to the outside, and ` + "`baton lab down`" + ` removes it completely. It requires root
-and reports any missing programs.`,
+no route to the outside, and ` + "`baton lab down`" + ` removes it completely. It requires root,
+except for the demo, and reports any missing programs.`,
 		Example: `  baton lab up
   baton lab client &
   baton lab fault crash
@@ -55,7 +61,8 @@ and reports any missing programs.`,
 	cli.AddCommandGroup(root, "Inject faults into a running lab",
 		newClientCommand(e, &o), newFaultCommand(e, &o), newHealCommand(e, &o), newScenarioCommand(e, &o))
 	cli.AddCommandGroup(root, "Run in a temporary lab", newDemoCommand(e, &o), newChaosCommand(e, &o), newBenchCommand(e, &o), newBenchSitesCommand(e, &o))
-	root.AddCommand(newServerCommand(&o), newConfigServiceCommand(), newRestartCommand(&o), newRelayCommand(e, &o), newWebProxyCommand(&o)) // hidden
+	root.AddCommand(newServerCommand(&o), newConfigServiceCommand(), newRestartCommand(&o), newRelayCommand(e, &o), newWebProxyCommand(&o),
+		newUserNamespaceCommand(e)) // hidden
 
 	e.PrepareRootCommand(root)
 	return root
@@ -384,6 +391,9 @@ func newDownCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 		Example:     "  baton lab down\n  baton lab down --name other",
 		Args:        cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if own := lab.OwnDirs(*o); len(own) > 0 { // a killed demo may be outside the default directory
+				o.Dir = own[0]
+			}
 			l, err := lab.Open(*o)
 			if errors.Is(err, lab.ErrNoLab) {
 				fmt.Fprintf(e.Err, "baton: %v\n", err) // not a failure: the lab is already removed

@@ -51,6 +51,8 @@ type Spec struct {
 	Env       []string // variables added to the caller's environment
 	// BootIDFile, if it exists, replaces the kernel's boot ID for a program in a namespace.
 	BootIDFile string
+	// Unprivileged removes the capabilities of the program and its descendants.
+	Unprivileged bool
 }
 
 // Start starts a process in its own session, so that it survives the command
@@ -79,7 +81,11 @@ func Start(spec Spec) (Process, error) {
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = append(append(os.Environ(), markerEnvVar+"="+spec.LabDir), spec.Env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	if err := cmd.Start(); err != nil {
+	start := (*exec.Cmd).Start
+	if spec.Unprivileged {
+		start = startUnprivileged
+	}
+	if err := start(cmd); err != nil {
 		return Process{}, fmt.Errorf("start %s: %w", spec.Name, err)
 	}
 	stat, err := readStat(cmd.Process.Pid) // the entry exists even after an exit, because Wait has not been called
@@ -97,6 +103,13 @@ func Start(spec Spec) (Process, error) {
 // Run runs a program and waits for it to exit. If the program fails, the error includes its output.
 func Run(ctx context.Context, name string, args ...string) error {
 	return RunCommand(exec.CommandContext(ctx, name, args...))
+}
+
+// RunInLab is like Run, but KillLabProcesses finds the program if it outlives the caller.
+func RunInLab(ctx context.Context, lab, name string, args ...string) error {
+	cmd := exec.CommandContext(ctx, name, args...)
+	cmd.Env = append(os.Environ(), markerEnvVar+"="+lab)
+	return RunCommand(cmd)
 }
 
 // RunCommand is like Run, but takes a prepared command.

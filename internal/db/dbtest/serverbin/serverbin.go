@@ -114,5 +114,5 @@ func installHint(flavor string) string {
 	if flavor == "mysql" {
 		return "run scripts/setup.sh mysql to unpack one, or set " + MySQLEnvVar + " to its path"
 	}
-	return "on Debian, run apt-get install mariadb-server, or set " + MariaDBEnvVar + " to its path"
+	return "run make demo, which unpacks one, or set " + MariaDBEnvVar + " to its path"
 }
