@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/baton-db/baton/internal/config"
 )
 
 // demoKind selects what a demo shows.
@@ -28,7 +30,7 @@ var errDemoInterrupted = errors.New("the demo was interrupted, and its cluster w
 
 // run chooses the isolation mode and the directory, and runs the demo.
 func (d demo) run(ctx context.Context, out io.Writer) (err error) {
-	givenDir := d.Options.Dir
+	givenDir, givenProfile := d.Options.Dir, d.Options.Profile
 	if d.Options, err = d.Options.withDefaults(); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalidOptions, err)
 	}
@@ -42,6 +44,10 @@ func (d demo) run(ctx context.Context, out io.Writer) (err error) {
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	o.IsDemo = true
+	if givenProfile == "" && o.Isolation.isUnprivileged() {
+		// Without real-time priority, a busy machine can delay an agent for longer than a short lease.
+		o.Profile = string(config.BalancedProfile)
+	}
 	if givenDir == "" {
 		o.Dir = defaultDemoDir(*o)
 	}
