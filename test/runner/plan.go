@@ -9,11 +9,12 @@ import (
 // "/..." includes the subdirectories.
 
 const (
+	demoPackage    = "test/demo"
 	e2ePackage     = "test/e2e"
 	systemdPackage = "test/systemd/e2e"
 )
 
-var labPackages = []string{e2ePackage, systemdPackage}
+var labPackages = []string{demoPackage, e2ePackage, systemdPackage}
 
 // All packages run under the race detector, except those in the next two lists.
 var (
@@ -28,7 +29,7 @@ var (
 		"internal/endpoint/routing/bgp",
 		// These test the release binary in other processes. Slow clients would distort the outages
 		// that they measure.
-		e2ePackage, systemdPackage,
+		demoPackage, e2ePackage, systemdPackage,
 	}
 )
 

@@ -180,7 +180,7 @@ var (
 		systemdPackage, "TestWebUI_.*", ".*RealBrowser.*", ".*@frr-new",
 		"TestLoad_(BusyServer|FailoverWaits|Reclone|Switchover).*", "TestLabBench_.*", "TestQuickVerify_.*", "TestEndpoints_.*", "TestThreeSites_.*",
 		"TestFailover_WorksWithSevenServers", "TestErrantTransactions_OnReplicasAreResolved", "TestService_(FailsOver|FailoverFollows|Operations).*",
-		"TestChaos_.*", "TestFleetRoll_.*", "TestReaderEndpoints_.*", "TestBufferPoolWarmUp_.*", "TestSwitchoverUnderLoad_InterruptsNoConnectOrLogin",
+		"TestDemo_(FailsOver|OrdinaryUser|Container).*", "TestChaos_.*", "TestFleetRoll_.*", "TestReaderEndpoints_.*", "TestBufferPoolWarmUp_.*", "TestSwitchoverUnderLoad_InterruptsNoConnectOrLogin",
 	}
 )
 
