@@ -50,11 +50,8 @@ install_packages() { # LANGUAGE
 	local wanted
 	wanted=$(missing_packages "$1")
 	[[ -z $wanted ]] && return
-	((EUID == 0)) || { echo "missing packages: ${wanted//$'\n'/ }; run this as root to install them" >&2; return 1; }
-	echo "drivers: installing ${wanted//$'\n'/ }"
 	# shellcheck disable=SC2086 # a list of packages
-	DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq -o DPkg::Lock::Timeout=300 \
-		install -y --no-install-recommends $wanted </dev/null >"$dir/apt.log" 2>&1 || { cat "$dir/apt.log" >&2; return 1; }
+	scripts/apt-install.sh $wanted
 }
 
 # write_launcher LANGUAGE COMMAND: writes the script that starts the clients of a language.

@@ -14,7 +14,7 @@
 #
 # Optional environment variables. For other servers, replace MYSQL_ with MARIADB_, HAPROXY_ etc.
 #   MYSQL_PREFIX        installation directory (default: /opt/mysql)
-#   MYSQL_SUITES        Debian suites to try, in order (default: see below)
+#   MYSQL_SUITES        Debian or Ubuntu suites to try, in order (default: see below)
 #   MYSQL_VERSION_GLOB  accept only matching versions, e.g. '9.7.*' or '8.4.*' (default: see below)
 #   MYSQL_DEB_DIR       keep the .deb files here (59 MiB; MariaDB: 30 MiB). If the directory
 #                       already has a complete set, install from it without network access
@@ -27,6 +27,9 @@ LC_ALL=C; export LC_ALL
 SERVER=${1-}
 log() { printf 'install-%s: %s\n' "$SERVER" "$*"; }
 die() { printf 'install-%s: ERROR: %s\n' "$SERVER" "$*" >&2; exit 1; }
+
+os_release() { sed -n "s/^$1=//p" /etc/os-release | tr -d '"'; }
+UBUNTU=$(os_release UBUNTU_CODENAME) # also set on Ubuntu's derivatives
 
 # ---- settings of each server ------------------------------------------------
 # CORE      the package that contains the server; its name may have a version suffix
@@ -42,7 +45,7 @@ SYSTEM='adduser|passwd|login\.defs|base-passwd|debconf|init-system-helpers|sysvi
 case $SERVER in
 mysql)
 	NAME=MySQL VAR=MYSQL LAYOUT=2
-	SUITES='sid testing stable' VGLOB='*'
+	SUITES=${UBUNTU:-sid testing stable} VGLOB='*'
 	CORE=mysql-server-core CLIENT=mysql-client-core VERSION_FLAGS='--no-defaults --version'
 	PACKAGES='' NO_DEPS='' ROUTER=mysql-router
 	UNWANTED='perl|perl-base|perl-modules-[0-9.]+|libperl[0-9.]+(t64)?|libdb5\.3(t64)?|libgdbm[^=]*'
@@ -103,11 +106,12 @@ VGLOB=$(setting VERSION_GLOB "$VGLOB")
 DEB_DIR=$(setting DEB_DIR '')
 APT_MIRROR=$(setting APT_MIRROR '')
 FORCE=$(setting FORCE '')
+[ "$SUITES" = "$UBUNTU" ] && VENDOR=ubuntu || VENDOR=debian
 
 case $PREFIX in /?*) ;; *) die "PREFIX must be an absolute path, not '$PREFIX'" ;; esac
 # Resolve symbolic links, because a link in the path may be removed while its target remains.
 PREFIX=$(readlink -m "$PREFIX")
-case $PREFIX in *[!A-Za-z0-9_./+-]*) die "PREFIX contains unsupported characters: '$PREFIX'" ;; esac
+case $PREFIX in *[!A-Za-z0-9_./+-]*) die "the path '$PREFIX' is not supported: use a directory whose path has only letters, digits and _.+-" ;; esac
 for t in apt-get apt-cache dpkg dpkg-deb sha256sum awk sed find flock; do
 	command -v "$t" >/dev/null 2>&1 || die "'$t' is not installed (this script requires Debian or a derivative)"
 done
@@ -143,11 +147,14 @@ if [ -e "$PREFIX" ] && [ ! -f "$PREFIX/VERSION" ] && [ -n "$(ls -A "$PREFIX" 2>/
 	die "$PREFIX exists, is not empty and was not created by this script: move it or choose another PREFIX"
 fi
 
+rm -rf "$PREFIX".new.* # the remains of a killed run
 STAGE=$PREFIX.new.$$
-WORK=$(mktemp -d)
+WORK=$STAGE.work
+free=$(df -Pm "$(dirname "$PREFIX")" | awk 'NR==2{print $4}')
+[ "$free" -ge 700 ] || die "only $free MiB are free in $(dirname "$PREFIX"): make room for 700 MiB"
 trap 'rm -rf "$WORK" "$STAGE"' EXIT
 trap 'exit 129' HUP; trap 'exit 130' INT; trap 'exit 143' TERM
-rm -rf "$STAGE"; mkdir -p "$STAGE/root" "$STAGE/bin" "$WORK/debs"
+mkdir -p "$STAGE/root" "$STAGE/bin" "$WORK/debs"
 
 # ---- 1. download the packages -----------------------------------------------
 # Run apt with its own state: only the requested suite, and an empty dpkg database, so that
@@ -167,16 +174,28 @@ private_apt() {
 }
 find_mirror() {
 	if [ -n "$APT_MIRROR" ]; then printf '%s\n' "${APT_MIRROR%/}"; return; fi
-	code=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release | tr -d '"')
-	# Let apt parse its sources, which have two formats. The main mirror has the suite without suffix.
+	code=${UBUNTU:-$(os_release VERSION_CODENAME)}
+	# Let apt parse its sources, which have two formats. Other vendors' repositories use the same
+	# suite name, so prefer the mirror that has the updates.
 	apt-get update --print-uris 2>/dev/null |
 		sed -n "s#^'\(.*\)/dists/\([^/']*\)/\(InRelease\|Release\)' .*#\2 \1#p" |
-		awk -v c="$code" '$1==c{print $2; exit}'
+		awk -v c="$code" '$1==c"-updates"{m=$2; exit} $1==c && !m{m=$2} END{print m}'
 }
 get_suite() { # SUITE: downloads to $WORK/debs; returns 1 if a retry may help, 2 if the suite lacks the server
 	printf 'deb [%stargets=Packages lang=none pdiffs=no] %s %s main\n' "$SIGNED" "$MIRROR" "$1" >"$A/sources.list"
+	if [ "$VENDOR" = ubuntu ]; then
+		for pocket in "$1" "$1-updates"; do
+			printf 'deb [%stargets=Packages lang=none pdiffs=no] %s %s main universe\n' "$SIGNED" "$MIRROR" "$pocket"
+		done >"$A/sources.list"
+	fi
 	rm -rf "$A/lists"; mkdir -p "$A/lists/partial"
-	private_apt apt-get update >"$WORK/log" 2>&1 || { tail -3 "$WORK/log" >&2; return 1; }
+	if ! private_apt apt-get update >"$WORK/log" 2>&1; then
+		# apt has already retried, and the other suites are on the same mirror.
+		cause=$(grep -oEm1 '(Temporary failure resolving|Could not resolve|Could not connect to) .*' "$WORK/log") &&
+			die "cannot download $NAME ($cause): check the network and apt's proxy settings"
+		tail -3 "$WORK/log" >&2
+		return 1
+	fi
 	# Older suites have a version in the name, such as mysql-server-core-8.0.
 	srv=
 	for p in $(private_apt apt-cache pkgnames "$CORE" | grep -xE "$CORE(-[0-9.]+)?" | sort -rV); do
@@ -222,7 +241,7 @@ if [ -n "$DEB_DIR" ] && [ -f "$DEB_DIR/SHA256SUMS" ]; then
 else
 	MIRROR=$(find_mirror)
 	[ -n "$MIRROR" ] || die "found no Debian mirror in the machine's apt sources (set ${VAR}_APT_MIRROR)"
-	K=/usr/share/keyrings/debian-archive-keyring.gpg
+	K=/usr/share/keyrings/$VENDOR-archive-keyring.gpg
 	SIGNED=; [ ! -f "$K" ] || SIGNED="signed-by=$K "
 	got=; left=$SUITES
 	for try in 1 2 3; do        # retry, because sid can change after the index is downloaded
@@ -252,9 +271,6 @@ set -- "$WORK/debs/$CORE"*.deb
 VERSION=$(dpkg-deb -f "$1" Version); VERSION=${VERSION#*:}
 # shellcheck disable=SC2254
 case $VERSION in $VGLOB) ;; *) die "the packages contain $NAME $VERSION, which does not match '$VGLOB'" ;; esac
-kb=$(for d in "$WORK"/debs/*.deb; do dpkg-deb -f "$d" Installed-Size; done | awk '{s+=$1} END{print s}')
-free=$(df -Pk "$(dirname "$PREFIX")" | awk 'NR==2{print $4}')
-[ "$free" -gt "$kb" ] || die "needs $((kb / 1024)) MiB of free space for $PREFIX, but only $((free / 1024)) MiB are available"
 R=$STAGE/root
 cat >"$WORK/omit" <<OMIT
 ./usr/share/doc/*
@@ -272,7 +288,7 @@ for d in "$WORK"/debs/*.deb; do
 		die "cannot unpack $(basename "$d")"
 done
 
-ldso=$(find "$R" -name "$LDSO" | head -1)
+ldso=$(find "$R" -type f -name "$LDSO" | head -1)
 [ -n "$ldso" ] || die "the packages contain no dynamic loader ($LDSO)"
 ldso=${ldso#"$STAGE/"}
 LIBS=

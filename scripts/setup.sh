@@ -1,23 +1,24 @@
 #!/usr/bin/env bash
-# Prepares a machine for a make target: installs the missing packages, and checks the
-# requirements that cannot be installed.
+# Prepares a machine for a make target. Database servers are never installed: they are unpacked into
+# .cache (see unpack.sh and install-server.sh).
 #
-# It changes nothing else. Services from newly installed packages are neither started nor enabled,
-# and existing services are not touched. MySQL and additional versions of MariaDB, HAProxy, FRR and
-# PowerDNS are unpacked into .cache instead of being installed (see install-server.sh). MySQL 5.7,
-# 8.0 and 8.4, and Consul, are unpacked only if micromamba is available.
+# "demo" and "test" install nothing and need no root. They also unpack the tools that the machine
+# lacks. The other targets install missing packages with apt-install.sh, and check the kernel.
+# MySQL 5.7, 8.0 and 8.4, and Consul, are unpacked only if micromamba is available.
 #
 #   scripts/setup.sh build | test | test-system | test-browser | test-kernels | check-release
 #   scripts/setup.sh demo | bench | bench-clients | bench-service | bench-sites [mariadb | mysql]
-#   scripts/setup.sh demo mariadb haproxy     also install the program of a service demo
-#   scripts/setup.sh demo mariadb '' 3        also install the name servers of the demo with three sites
+#   scripts/setup.sh demo mariadb haproxy     also unpack the program of a service demo
+#   scripts/setup.sh demo mariadb '' 3        also unpack the name servers of the demo with three sites
 #   scripts/setup.sh golangci-lint | actionlint     only unpack that linter
 #   scripts/setup.sh mysql     only unpack MySQL
 #   scripts/setup.sh mysql-8.0.19     only unpack the oldest supported MySQL 8.0, for make test-all
 #
-# "test" also succeeds without root. It then lists what is missing, and those tests are skipped.
+# The Makefile puts .cache/mariadb-default/bin at the start of PATH, and .cache/tools/bin at its end.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+# shellcheck source=scripts/unpack.sh
+source scripts/unpack.sh
 
 target=${1:-demo}
 flavor=${2:-mariadb}
@@ -27,19 +28,9 @@ problems=()
 
 add_problem() { problems+=("$1"); }
 
-# needs_root MESSAGE: reports something that only root can do. make test continues without it.
-needs_root() {
-	if [[ $target == test ]]; then
-		echo "setup: $1. Some tests will be skipped; the summary lists them." >&2
-	else
-		add_problem "$1"
-	fi
-}
-
 exit_on_problems() {
 	((${#problems[@]} == 0)) && return
-	printf 'setup: this machine cannot run "make %s":\n' "$target" >&2
-	printf '  - %s\n' "${problems[@]}" >&2
+	printf 'setup: %s\n' "${problems[@]}" >&2
 	exit 1
 }
 
@@ -66,17 +57,19 @@ check_go() {
 	fi
 }
 
+download_modules() {
+	local output
+	output=$(go list -buildvcs=false -deps ./cmd/... 2>&1 >/dev/null) ||
+		add_problem "cannot load the Go modules (${output##*$'\n'}): check the network, GOPROXY and the free disk space"
+}
+
 # --- packages -----------------------------------------------------------------
 
 # Prints what the target needs, as PROGRAM:PACKAGE or /FILE:PACKAGE.
 requirements() {
-	[[ $target == build ]] && return
 	echo ip:iproute2 ss:iproute2 nft:nftables sysctl:procps flock:util-linux ping:iputils-ping perl:perl-base
-	if [[ $flavor == mariadb ]]; then
-		echo mariadbd:mariadb-server mariadb-install-db:mariadb-server mariadb-backup:mariadb-backup
-	fi
 	case $target in
-	test | test-system | test-browser)
+	test-system | test-browser)
 		echo gcc:gcc /usr/include/stdlib.h:libc6-dev # for the race detector
 		echo git:git mkfs.ext4:e2fsprogs shellcheck:shellcheck node:nodejs npm:npm
 		;;&
@@ -97,10 +90,6 @@ requirements() {
 		echo mmdebstrap:mmdebstrap nsenter:util-linux
 		echo ansible-playbook:ansible-core ssh:openssh-client dbus-daemon:dbus-daemon
 		;;
-	demo)
-		[[ -z $demo_service ]] || echo haproxy:haproxy
-		[[ -z $demo_sites ]] || echo named:bind9 unbound:unbound
-		;;
 	test-kernels) echo qemu-system-x86_64:qemu-system-x86 depmod:kmod mkfs.ext4:e2fsprogs /usr/share/keyrings/debian-archive-keyring.gpg:debian-archive-keyring ;;
 	check-release) echo jq:jq ;;
 	bench-sites) echo named:bind9 unbound:unbound ;;
@@ -120,116 +109,95 @@ is_present() {
 	fi
 }
 
-# Only root has the sbin directories in PATH.
-export PATH=$PATH:/usr/sbin:/sbin
-
-# services PACKAGE...: prints the services that the packages install.
-services() {
-	local package
-	for package in "$@"; do
-		case $package in
-		mariadb-server) echo mariadb ;;
-		keepalived) echo keepalived ;;
-		etcd-server) echo etcd ;;
-		exim4-daemon-light) echo exim4 ;;
-		bind9) echo named ;;
-		knot) echo knot ;;
-		pdns-server) echo pdns ;;
-		unbound) echo unbound ;;
-		haproxy) echo haproxy ;;
-		nginx) echo nginx ;;
-		prometheus) echo prometheus ;;
-		frr) echo frr ;;
-		bird2) echo bird ;;
-		esac
-	done
-}
+# Search only the machine's own programs. Only root has the sbin directories in PATH.
+PATH=$(tr : '\n' <<<"$PATH" | grep -vE '/\.cache/(mariadb-default|tools)/bin$' | paste -sd: -):/usr/sbin:/sbin
 
 install_missing() {
 	local pair missing=()
 	for pair in $(requirements); do
 		is_present "${pair%%:*}" || missing+=("${pair##*:}")
 	done
-	((${#missing[@]} == 0)) && return
-	mapfile -t missing < <(printf '%s\n' "${missing[@]}" | sort -u)
-	if ((EUID != 0)); then
-		needs_root "root is required to install the missing packages: ${missing[*]}"
-		return
-	fi
-	if ! command -v apt-get >/dev/null; then
-		add_problem "apt-get is not available; install the equivalents of these Debian packages: ${missing[*]}"
-		return
-	fi
-	echo "setup: installing ${missing[*]}"
-	block_service_starts
-	# On a new machine, the first automatic upgrades may still hold the lock.
-	local apt=(apt-get -qq -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3)
-	export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
-	if ! "${apt[@]}" update; then
-		add_problem "apt-get update failed (see above)"
-		return
-	fi
-	# A package's script may read standard input, so do not pass ours.
-	if ! "${apt[@]}" install -y --no-install-recommends "${missing[@]}" </dev/null >"$apt_log" 2>&1; then
-		cat "$apt_log" >&2
-		add_problem "apt-get cannot install ${missing[*]} (see above)"
-		return
-	fi
-	local service
-	for service in $(services "${missing[@]}"); do
-		disable_service "$service"
-	done
-	unblock_service_starts
+	((${#missing[@]} == 0)) || mapfile -t missing < <(printf '%s\n' "${missing[@]}" | sort -u)
+	scripts/apt-install.sh "${missing[@]}"
 	for pair in $(requirements); do
 		is_present "${pair%%:*}" || add_problem "the package ${pair##*:} is installed, but ${pair%%:*} is missing: reinstall the package"
 	done
 }
 
-# Debian packages run this script to find out whether they may start a service.
-policy=/usr/sbin/policy-rc.d
-starts_blocked=
+# --- programs of the machine's distribution -------------------------------------
 
-# Prevents packages from starting services, unless the machine already has a policy.
-block_service_starts() {
-	[[ -e $policy ]] && return
-	starts_blocked=yes
-	printf '#!/bin/sh\n# %s\nexit 101\n' "$policy_mark" >"$policy"
-	chmod 755 "$policy"
+# unpack_tool PACKAGE PROGRAM...: provides the programs in .cache/tools/bin, unless the machine has them.
+unpack_tool() {
+	local package=$1 program
+	shift
+	for program in "$@"; do
+		is_present "$program" && continue
+		unpack_programs "tools/$package" "$package" "$*" || return
+		link_tool "$program" "../$package/bin/$program"
+	done
 }
 
-# Identifies a policy that this script wrote. Do not change the text: it also finds a policy that an
-# interrupted run of an earlier version left behind.
-policy_mark="made by baton's scripts/setup.sh"
+# link_tool NAME TARGET
+link_tool() {
+	[[ ! -e .cache/tools/bin/$1 ]] || return 0
+	mkdir -p .cache/tools/bin
+	ln -sf "$2" ".cache/tools/bin/$1"
+}
 
-unblock_service_starts() {
-	if grep -qs "$policy_mark" "$policy"; then
-		rm -f "$policy"
+unpack_tools() {
+	if ! { unpack_tool iproute2 ip ss && unpack_tool nftables nft && unpack_tool procps sysctl ps pgrep && unpack_tool iputils-ping ping; }; then
+		echo "setup: WARNING: labs will lack network tools: $unpack_error" >&2
+	fi
+	[[ -z $demo_service ]] || unpack_tool haproxy haproxy || add_problem "$unpack_error"
+	[[ -z $demo_sites ]] || { unpack_tool bind9 named && unpack_tool unbound unbound; } || add_problem "$unpack_error"
+}
+
+# Unpacks the MariaDB that the demo and most tests run. An installed one is the fallback.
+unpack_default_mariadb() {
+	[[ $flavor == mariadb ]] || return 0
+	local pair programs=(mariadbd mariadb mariadb-{admin,backup,binlog,check,dump,install-db,upgrade} mbstream my_print_defaults resolveip)
+	if unpack_programs mariadb-default "mariadb-server mariadb-backup" "${programs[*]}" adapt_mariadb; then
+		# The legacy names are at the end of PATH, so that they do not hide an installed MySQL.
+		for pair in mysqld:mariadbd mysql:mariadb mysqladmin:mariadb-admin mysqlbinlog:mariadb-binlog mysqldump:mariadb-dump mariabackup:mariadb-backup; do
+			link_tool "${pair%:*}" "../../mariadb-default/bin/${pair#*:}"
+		done
+	elif [[ -n ${BATON_MARIADBD:-} ]] || { is_present mariadbd && is_present mariadb-install-db; }; then
+		echo "setup: using ${BATON_MARIADBD:-$(command -v mariadbd)} (${unpack_error%: *})"
+	elif ! is_present apt-get; then
+		add_problem "MariaDB is missing, and unpacking it requires apt: add the bin and scripts directories of a MariaDB archive to PATH, or run make demo FLAVOR=mysql with mysqld or micromamba in PATH"
+	else
+		add_problem "$unpack_error"
 	fi
 }
 
-# A lab starts its own servers. A server that the system starts, now or at the next boot, could
-# interfere with them.
-disable_service() {
-	update-rc.d "$1" disable >/dev/null 2>&1 || true
-	# Check the status only if the machine's own policy may have allowed the start, because some
-	# services always report that they are running.
-	if [[ -z $starts_blocked ]] && service "$1" status >/dev/null 2>&1; then
-		echo "setup: stopping $1, which the installation started"
-		service "$1" stop
-	fi
-	echo "setup: the service $1 was installed but is disabled (to use it: update-rc.d $1 enable; service $1 start)"
+# adapt_mariadb PREFIX: changes the default base directory, in which the server finds its plugins and
+# messages. The server's command line stays as it is, because Baton reads it.
+adapt_mariadb() {
+	local basedir=$1/root/usr
+	# mariadb-install-db would make the PAM helper setuid root.
+	rm -rf "$basedir"/lib/mysql/plugin/auth_pam* "$1"/bin/{mariadbd,mariadb-install-db} &&
+		printf '#!/bin/sh\nexport MY_BASEDIR_VERSION="%s"\nexec "%s/sbin/mariadbd" "$@"\n' "$basedir" "$basedir" >"$1/bin/mariadbd" &&
+		printf '#!/bin/sh\nexec "%s/bin/mariadb-install-db" "$@" --basedir="%s"\n' "$basedir" "$basedir" >"$1/bin/mariadb-install-db" &&
+		chmod 755 "$1"/bin/{mariadbd,mariadb-install-db} &&
+		"$1/bin/mariadbd" --no-defaults --version
 }
 
 # --- other servers --------------------------------------------------------------
 
-# Unpacks Debian's MySQL and MySQL Router, unless BATON_MYSQLD selects another server. If that
-# fails, make test-system continues with a warning, unless BATON_REQUIRE lists mysql.
+# Unpacks the MySQL and MySQL Router of Debian or Ubuntu, unless BATON_MYSQLD selects another server.
+# The fallbacks are an installed server and, without apt, conda-forge's.
+# If all fail, make test-system continues with a warning, unless BATON_REQUIRE lists mysql.
 unpack_mysql() {
 	[[ $target == test-system || $target == bench-clients || $flavor == mysql ]] || return 0
 	[[ -n ${BATON_MYSQLD:-} ]] && return
-	scripts/install-mysql.sh "$PWD/.cache/mysql" && return
+	is_present apt-get && scripts/install-mysql.sh "$PWD/.cache/mysql" && return
+	if is_present mysqld && [[ $(mysqld --no-defaults --version) != *MariaDB* ]]; then
+		echo "setup: using $(command -v mysqld)"
+		return
+	fi
+	! is_present apt-get && unpack_from_conda mysql "mysql 8.4.2" "mysqld --no-defaults" mysql-{server,client}=8.4.2 && return
 	if [[ $flavor == mysql || " ${BATON_REQUIRE:-} " == *" mysql "* ]]; then
-		add_problem "cannot unpack MySQL (see above): set BATON_MYSQLD to the path of a mysqld"
+		add_problem "cannot unpack MySQL, which requires a network and apt or micromamba: set BATON_MYSQLD to the path of a mysqld"
 	else
 		echo "setup: WARNING: cannot unpack MySQL (see above); its tests will be skipped" >&2
 	fi
@@ -334,11 +302,11 @@ unpack_from_conda() {
 	) 9>"$prefix.lock"
 }
 
-# Unpacks the MariaDB of Debian 13 as a second version to test, unless that version is installed or
+# Unpacks the MariaDB of Debian 13 as a second version to test, unless that is the default version or
 # BATON_MARIADBD selects a server.
 unpack_mariadb() {
 	[[ $target == test-system && -z ${BATON_MARIADBD:-} ]] || return 0
-	[[ $(mariadbd --no-defaults --version 2>/dev/null) != *" 11.8."* ]] || return 0
+	[[ $(PATH=.cache/mariadb-default/bin:$PATH mariadbd --no-defaults --version 2>/dev/null) != *" 11.8."* ]] || return 0
 	scripts/install-server.sh mariadb "$PWD/.cache/mariadb" ||
 		echo "setup: WARNING: cannot unpack MariaDB 11.8 (see above); its tests will be skipped" >&2
 }
@@ -395,9 +363,9 @@ probing=
 in_probe() { ip netns exec "$probe" "$@"; }
 
 check_kernel() {
-	[[ $target == build || $target == test-kernels ]] && return
+	[[ $target == test-kernels ]] && return
 	if ((EUID != 0)); then
-		needs_root "root is required to create network namespaces"
+		add_problem "root is required to create network namespaces"
 		return
 	fi
 	((${#problems[@]} == 0)) || return 0 # the programs below may be missing
@@ -423,7 +391,7 @@ check_kernel() {
 	NFT
 		add_problem "the kernel does not support nftables with set timeouts, reject and bridge tables (CONFIG_NF_TABLES, NFT_REJECT, NF_TABLES_BRIDGE)"
 	fi
-	if [[ -n $demo_sites || $target == bench-sites ]] && ! ip -n "$probe" tuntap add dev t0 mode tun 2>/dev/null; then
+	if [[ $target == bench-sites ]] && ! ip -n "$probe" tuntap add dev t0 mode tun 2>/dev/null; then
 		add_problem "the kernel or the container does not provide TUN devices (/dev/net/tun), which delay the packets between sites"
 	fi
 	check_socket_destruction
@@ -440,11 +408,8 @@ check_socket_destruction() {
 	[[ -n $destroyed ]] || add_problem "the kernel cannot destroy sockets (CONFIG_INET_DIAG_DESTROY): clients of a fenced server would hang"
 }
 
-apt_log=$(mktemp)
-
 clean_up() {
-	unblock_service_starts
-	rm -f "$apt_log"
+	finish_unpacking
 	[[ -z $probing ]] || ip netns del "$probe"
 }
 trap clean_up EXIT
@@ -496,9 +461,24 @@ fi
 [[ $(uname -s) == Linux ]] || add_problem "Baton requires Linux, but this system is $(uname -s)"
 [[ $target != test-kernels || $(uname -m) == x86_64 ]] || add_problem "the guests run the programs of this machine, so it must be x86_64, not $(uname -m)"
 check_go
-install_missing
-check_kernel
-exit_on_problems # before the long downloads
-unpack_servers
+exit_on_problems
+case $target in
+build) ;;
+demo | test)
+	unpack_default_mariadb
+	unpack_mysql
+	exit_on_problems
+	unpack_tools
+	download_modules
+	;;
+*)
+	install_missing
+	check_kernel
+	exit_on_problems # before the long downloads
+	unpack_default_mariadb
+	finish_unpacking
+	unpack_servers
+	;;
+esac
 exit_on_problems
 echo "setup: ready for make $target"
