@@ -74,6 +74,8 @@ requirements() {
 		echo git:git mkfs.ext4:e2fsprogs shellcheck:shellcheck node:nodejs npm:npm
 		;;&
 	test-system)
+		# Baton ignores PATH if it cannot find the SQL client beside the server, as in some labs.
+		echo mariadb:mariadb-client-core
 		echo keepalived:keepalived etcd:etcd-server
 		# This package contains ZooKeeper without its service and its graphical tools.
 		echo java:default-jre-headless /usr/share/java/zookeeper.jar:libzookeeper-java

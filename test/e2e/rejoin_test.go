@@ -30,7 +30,7 @@ func TestReclone_ReplicaGetsCopyAndReplicatesAgain(t *testing.T) {
 func skipUnlessRecloneAvailable(t *testing.T, flavorName string) {
 	t.Helper()
 	if _, err := exec.LookPath("mariadb-backup"); err != nil && flavorName == flavor.MariaDB {
-		t.Skip("NOT TESTED: mariadb-backup is not installed (package mariadb-backup; scripts/setup.sh test installs it)")
+		t.Skip("NOT TESTED: mariadb-backup is not in PATH (scripts/setup.sh test unpacks it into .cache/mariadb-default/bin)")
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -84,8 +85,9 @@ func newTestHost(t *testing.T, change func(*generate.Options), args ...string) *
 	}
 	h.editServerOptions(func(text string) string { return text + "!includedir " + options + "\n" })
 
-	if flavorName == flavor.MySQL {
-		h.Client = h.server.ToolPath("mysql")
+	// Setup ignores PATH, which may name an unpacked client. Each client is named after its flavor.
+	if h.Client, err = exec.LookPath(h.server.ToolPath(flavorName)); err != nil {
+		t.Fatal(err)
 	}
 	return h
 }
