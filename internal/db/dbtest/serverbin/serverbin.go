@@ -20,8 +20,11 @@ const (
 	MariaDBEnvVar = "BATON_MARIADBD"
 )
 
-// unpackedMySQLPath is where scripts/setup.sh unpacks MySQL, relative to the repository root.
-const unpackedMySQLPath = ".cache/mysql/bin/mysqld"
+// Where scripts/setup.sh unpacks the servers, relative to the repository root.
+const (
+	unpackedMySQLPath   = ".cache/mysql/bin/mysqld"
+	unpackedMariaDBPath = ".cache/mariadb-default/bin/mariadbd"
+)
 
 // Find returns the server binary of a flavor, as a path or as a name in PATH, and its version
 // output.
@@ -29,15 +32,16 @@ func Find(flavor string) (program, version string, err error) {
 	if given := FromEnv(flavor); given != "" {
 		return CheckVersion(given, flavor)
 	}
-	if flavor != "mysql" {
-		return CheckVersion("mariadbd", flavor)
+	unpacked := unpackedMariaDBPath
+	if flavor == "mysql" {
+		unpacked = unpackedMySQLPath
 	}
 	for _, at := range ancestorDirs() {
-		if path := filepath.Join(at, unpackedMySQLPath); isFile(path) {
+		if path := filepath.Join(at, unpacked); isFile(path) {
 			return CheckVersion(path, flavor)
 		}
 	}
-	return CheckVersion("mysqld", flavor)
+	return CheckVersion(filepath.Base(unpacked), flavor)
 }
 
 // VersionNumber returns the version in a server's version output, such as 8.0.33.

@@ -36,7 +36,8 @@ func TestFind_IdentifiesFlavorByVersionOutput(t *testing.T) {
 
 	below := filepath.Join(dir, "below", "there")
 	bin := filepath.Join(dir, ".cache/mysql/bin")
-	for _, d := range []string{below, bin} {
+	mariadbBin := filepath.Join(dir, ".cache/mariadb-default/bin")
+	for _, d := range []string{below, bin, mariadbBin} {
 		if err := os.MkdirAll(d, 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -45,6 +46,10 @@ func TestFind_IdentifiesFlavorByVersionOutput(t *testing.T) {
 	t.Chdir(below)
 	if got, _, err := Find("mysql"); got != unpacked || err != nil {
 		t.Errorf("MySQL unpacked in a parent directory: got %q, %v; want %s", got, err, unpacked)
+	}
+	unpacked = writeFakeServer(t, mariadbBin, "mariadbd", "mariadbd  Ver 10.11.9-MariaDB for Linux")
+	if got, _, err := Find("mariadb"); got != unpacked || err != nil {
+		t.Errorf("MariaDB unpacked in a parent directory: got %q, %v; want %s", got, err, unpacked)
 	}
 
 	given := writeFakeServer(t, dir, "mine", "mysqld  Ver 8.4.0 for Linux")
