@@ -30,7 +30,11 @@ contents:
     dst: /usr/share/doc/baton-lab/copyright
     file_info: {mode: 0644}
 
-# Recommend the server programs, but not the packages that start a service.
+# Only suggested: to install them, apt would remove MySQL or upgrade MariaDB.
+suggests:
+  - mariadb-server
+  - mariadb-backup
+
 overrides:
   deb:
     depends:
@@ -40,18 +44,11 @@ overrides:
     # Earlier baton packages contained these man pages.
     replaces:
       - baton (<< ${VERSION})
-    recommends:
-      - mariadb-server-core | mysql-server-core | mysql-server-core-8.0 | mysql-server-core-8.4 | mysql-community-server-core | percona-server-server
-      - mariadb-client | mysql-client | mysql-client-8.0 | mysql-client-8.4 | mysql-community-client | percona-server-client
-      - mariadb-backup | mysql-server-core | mysql-server-core-8.0 | mysql-server-core-8.4 | mysql-community-server-core | percona-server-server
   rpm:
     depends:
       - baton >= ${VERSION}
       - iproute
       - nftables
-    suggests:
-      - mariadb-server
-      - mariadb-backup
 
 rpm:
   group: Applications/Databases

@@ -84,18 +84,12 @@ scripts:
   preremove: packaging/scripts/preremove.sh
   postremove: packaging/scripts/postremove.sh
 
-# These are only recommended, because a witness needs neither. mariadb-backup is used to reclone a
-# MariaDB server. On a MySQL host, the client that it depends on would conflict with MySQL's.
-overrides:
-  deb:
-    recommends:
-      - nftables
-      - mariadb-backup | mysql-server-core | mysql-server-core-8.0 | mysql-server-core-8.4 | mysql-community-server-core | percona-server-server
-  rpm:
-    recommends:
-      - nftables
-    suggests:
-      - mariadb-backup
+# A witness does not need nftables. mariadb-backup, which reclones a MariaDB server, is only suggested:
+# to install it, apt would remove MySQL or upgrade MariaDB.
+recommends:
+  - nftables
+suggests:
+  - mariadb-backup
 
 rpm:
   group: Applications/Databases

@@ -8,7 +8,7 @@
 #
 # The user data contains the node's passwords, so delete it after the host has been set up.
 
-packages: [mariadb-server, mariadb-backup]
+package_update: true
 
 write_files:
   - path: /root/baton-node.tar.gz
@@ -19,8 +19,12 @@ write_files:
 runcmd:
   - |
     set -e
+    export DEBIAN_FRONTEND=noninteractive
+    # Keep the database packages of an image that has some.
+    dpkg -l | grep -E '^.i +(mysql|mariadb|percona)\S*-(server|client)' ||
+      NEEDRESTART_SUSPEND=1 apt-get install -y --no-remove mariadb-server mariadb-backup
     /usr/lib/apt/apt-helper download-file https://packages.example.com/baton_amd64.deb /var/cache/baton.deb
-    apt-get install -y /var/cache/baton.deb
+    NEEDRESTART_SUSPEND=1 apt-get install -y --no-remove /var/cache/baton.deb
     mkdir -m 700 /root/baton-node
     tar -C /root/baton-node -xzf /root/baton-node.tar.gz
     baton setup /root/baton-node

@@ -30,7 +30,7 @@ func (d removalInfo) toError(c *config.Config) error {
 	if c.Mode == cluster.ModeObserve || c.IsService() {
 		server = cluster.TerminologyFor(c.IsService()).Reword("Its server was not changed")
 	}
-	return fmt.Errorf("%w %s at %s, by %s. %s. To clean up a host that has no other cluster: apt-get purge baton. To add the node again: `baton node add %s=%s` on a node of the cluster, and `baton join` here", ErrNodeRemoved, d.Cluster, d.At, d.By, server, c.Node, c.LocalNode().Address)
+	return fmt.Errorf("%w %s at %s, by %s. %s. To clean up a host that has no other cluster: NEEDRESTART_SUSPEND=1 apt-get purge baton. To add the node again: `baton node add %s=%s` on a node of the cluster, and `baton join` here", ErrNodeRemoved, d.Cluster, d.At, d.By, server, c.Node, c.LocalNode().Address)
 }
 
 // CheckNotRemoved returns an error if this node no longer belongs to the cluster.
@@ -113,7 +113,7 @@ func (m *Manager) WatchForOwnRemoval(ctx context.Context) {
 			cancel()
 		}
 		if rejections > len(m.opts.Config.Nodes)/2 {
-			m.opts.Log.Error("most other nodes reject this node: it was removed from the cluster while it was down. Its server stays closed to clients; to clean up a host that has no other cluster: apt-get purge baton. To add it again: `baton node add` on another node, and `baton join` here", "of", rejections)
+			m.opts.Log.Error("most other nodes reject this node: it was removed from the cluster while it was down. Its server stays closed to clients; to clean up a host that has no other cluster: NEEDRESTART_SUSPEND=1 apt-get purge baton. To add it again: `baton node add` on another node, and `baton join` here", "of", rejections)
 		}
 	})
 }

@@ -35,6 +35,8 @@ func FindBackupTool(ctx context.Context, c container.Ref, start func(*exec.Cmd) 
 		}
 		return t, err
 	}
+	const remedy = "install the package mariadb-backup in the same version as the server, " +
+		"because a newer one upgrades and restarts the server (docs/install.md#install-mariadb)"
 	t := BackupTool{StartCommand: start}
 	var err error
 	for _, name := range []string{"mariadb-backup", "mariabackup"} {
@@ -43,10 +45,10 @@ func FindBackupTool(ctx context.Context, c container.Ref, start func(*exec.Cmd) 
 		}
 	}
 	if err != nil {
-		return t, errors.New("mariadb-backup was not found in PATH: install the package mariadb-backup in the same version as the server")
+		return t, errors.New("mariadb-backup was not found in PATH: " + remedy)
 	}
 	if t.UnpackProgram, err = findBackupProgram("mbstream"); err != nil {
-		return t, errors.New("mbstream was not found in PATH: install the package mariadb-backup")
+		return t, errors.New("mbstream was not found in PATH: " + remedy)
 	}
 	for _, name := range []string{"mariadbd", "../sbin/mariadbd", "../libexec/mariadbd"} {
 		if server := filepath.Join(filepath.Dir(t.BackupProgram), name); t.Server == "" && isExecutable(server) {

@@ -3,6 +3,6 @@
 baton_group: baton # the inventory group that contains all hosts of the cluster
 baton_role: data # or witness: a host without a database server
 baton_addresses: [] # VIPs for the clients, as ADDRESS@INTERFACE
-baton_server_packages: [mariadb-server, mariadb-backup]
+baton_server_packages: [mariadb-server, mariadb-backup] # [] if the hosts have their servers
 baton_init_options: "" # extra arguments for `baton init`, such as --profile wan
 baton_setup_options: "" # extra arguments for `baton setup`, such as --restart-server if a server has data

@@ -1,10 +1,29 @@
 # Automates the steps of docs/install.md. The cluster's files are generated on the first host and
 # copied to the other hosts through Ansible's memory, so the control node stores no secrets.
 
+- name: Simulate the installation of the database server
+  ansible.builtin.apt:
+    name: "{{ baton_server_packages }}"
+  check_mode: true
+  register: baton_plan
+  when: baton_role == 'data' and baton_server_packages | length > 0
+
+- name: Refuse to remove a package or to upgrade a database
+  ansible.builtin.fail:
+    msg: >-
+      apt would remove or upgrade {{ baton_affected | join(', ') }}. Set baton_server_packages to [],
+      or to mariadb-backup=VERSION with the version of the installed MariaDB.
+  vars:
+    baton_harmful_step: '(?m)^(?:Remv |Inst (?=(?:lib)?(?:mysql|mariadb|percona|galera)\S* \[))(\S+)'
+    baton_affected: "{{ baton_plan.stdout | default('') | regex_findall(baton_harmful_step) }}"
+  when: baton_affected | length > 0
+
 - name: Install the database server
   ansible.builtin.apt:
     name: "{{ baton_server_packages }}"
-  when: baton_role == 'data'
+    fail_on_autoremove: true
+  environment: {NEEDRESTART_SUSPEND: "1"} # needrestart could restart a running server
+  when: baton_plan is changed
 
 - name: Copy Baton's package
   ansible.builtin.copy:
@@ -16,6 +35,7 @@
 - name: Install Baton
   ansible.builtin.apt:
     deb: /var/cache/baton.deb
+  environment: {NEEDRESTART_SUSPEND: "1"}
   when: not (ansible_check_mode and baton_copied is changed) # check mode does not copy the package
 
 - name: Check whether this host is already a node
