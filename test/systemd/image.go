@@ -22,6 +22,9 @@ const (
 // ContainerHost is Debian 13 with Docker and Podman, and without a database server.
 const ContainerHost = "containers"
 
+// MySQLHost is Debian unstable, the only suite that has MySQL, with that server and needrestart.
+const MySQLHost = "sid"
+
 // Suites lists the supported Debian releases. Most tests use the first one.
 var Suites = []string{Bookworm, Trixie}
 
@@ -39,6 +42,11 @@ var servicePackages = []string{"nginx-light", "keepalived"}
 // in the image.
 var enginePackages = []string{"docker.io", "docker-cli", "docker-compose", "podman", "podman-compose", "crun"}
 
+// withoutMariaDB returns the base packages with others in place of MariaDB's.
+func withoutMariaDB(others ...string) []string {
+	return slices.DeleteFunc(slices.Concat(basePackages, others), func(p string) bool { return strings.HasPrefix(p, "mariadb") })
+}
+
 // mmdebstrapArgs returns the arguments that build an image. A cached image built with other
 // arguments is rebuilt. The build skips fsync and documentation. The image keeps the package files,
 // because tests reinstall the server and hosts cannot reach a mirror.
@@ -47,8 +55,11 @@ func mmdebstrapArgs(suite string) []string {
 	disableUnits := `rm "$1"/etc/systemd/system/multi-user.target.wants/nginx.service`
 	if suite == ContainerHost {
 		suite = Trixie
-		packages = slices.DeleteFunc(slices.Concat(basePackages, enginePackages), func(p string) bool { return strings.HasPrefix(p, "mariadb") })
+		packages = withoutMariaDB(enginePackages...)
 		disableUnits = `cd "$1"/etc/systemd/system && rm -f *.wants/docker* *.wants/containerd* *.wants/podman*`
+	}
+	if suite == MySQLHost {
+		packages, disableUnits = withoutMariaDB("mysql-server", "needrestart", "mount"), "true"
 	}
 	return []string{
 		"--variant=apt", "--include=" + strings.Join(packages, ","), "--skip=cleanup/apt", "--customize-hook=" + disableUnits,
@@ -63,7 +74,7 @@ func mmdebstrapArgs(suite string) []string {
 // EnsureImage returns the directory with the root file system of a Debian release, below the cache
 // directory. The first call builds the image, and concurrent calls wait for it.
 func EnsureImage(ctx context.Context, cache, suite string) (string, error) {
-	if !slices.Contains(Suites, suite) && suite != ContainerHost {
+	if !slices.Contains(Suites, suite) && suite != ContainerHost && suite != MySQLHost {
 		return "", fmt.Errorf("unsupported Debian release %q: supported releases are %s", suite, strings.Join(Suites, " and "))
 	}
 	fail := func(err error) (string, error) { return "", fmt.Errorf("build the Debian %s image: %w", suite, err) }
@@ -85,6 +96,10 @@ func EnsureImage(ctx context.Context, cache, suite string) (string, error) {
 		if err := os.RemoveAll(old); err != nil {
 			return fail(err)
 		}
+	}
+	// A machine whose mirror is a snapshot has this setting, because the index of unstable expires in a week.
+	if setting, err := exec.CommandContext(ctx, "apt-config", "dump", "Acquire::Check-Valid-Until").Output(); err == nil && len(setting) > 0 && suite == MySQLHost {
+		args = slices.Insert(args, 0, "--aptopt="+strings.TrimSpace(string(setting)))
 	}
 	args = append(args, image+".new")
 	if m := findDebianMirror(ctx); m != "" {
