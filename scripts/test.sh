@@ -71,7 +71,7 @@ pool() {
 
 # Builds what the lab tests would otherwise build beside other labs.
 prepare_labs() {
-	step 'systemd images' "$go" run ./test/systemd/run image bookworm trixie containers
+	step 'systemd images' "$go" run ./test/systemd/run image bookworm trixie sid containers
 	step 'released versions' runner build-releases
 	step 'browser packages' scripts/browser.sh install
 }
