@@ -71,15 +71,17 @@ func testUpgradeAndDowngrade(t *testing.T, commit string, o lab.Options) {
 			t.Errorf("want that only the old agents are not renewed, got %v", err)
 		}
 	}
-	if !slices.Contains(l.OmitSections, "tls") {
-		startVerify(t, l, others[0]).require(t, 8, "finish the upgrade")
-	}
-	for _, n := range others { // neither a new nor an old agent may accept an expiry that would be ignored
-		if _, err := runBaton(t, l, n, "pause", "--for", "1h"); err == nil || !strings.Contains(err.Error(), "finish the upgrade") {
-			t.Errorf("want that %s refuses a pause with an expiry, got %v", n, err)
+	if all := released.Commits(); slices.Index(all, commit) <= slices.Index(all, released.BeforeVerify) {
+		if !slices.Contains(l.OmitSections, "tls") {
+			startVerify(t, l, others[0]).require(t, 8, "finish the upgrade")
 		}
+		for _, n := range others { // neither a new nor an old agent may accept an expiry that would be ignored
+			if _, err := runBaton(t, l, n, "pause", "--for", "1h"); err == nil || !strings.Contains(err.Error(), "finish the upgrade") {
+				t.Errorf("want that %s refuses a pause with an expiry, got %v", n, err)
+			}
+		}
+		requireTexts(t, readSupportBundle(t, l, others[0], nil)["summary.json"], `"`+primary+`": `)
 	}
-	requireTexts(t, readSupportBundle(t, l, others[0], nil)["summary.json"], `"`+primary+`": `)
 	requireTexts(t, readSupportBundle(t, l, primary, nil)[primary+"/status.json"], `"primary": "`+primary)
 	restart(primary, others[1])
 	waitForLeaseVoters(t, l, len(l.Nodes()))

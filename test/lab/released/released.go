@@ -15,8 +15,11 @@ const First = "cf39f9a"
 // BeforeRecovery is the commit of the last release without `baton recover`.
 const BeforeRecovery = "14eed4b"
 
+// BeforeVerify is the commit of the last release without `baton verify` and `baton pause --for`.
+const BeforeVerify = "2aa6d412"
+
 // Commits returns the commits of all released versions, the oldest first.
-func Commits() []string { return []string{First, BeforeRecovery, "2aa6d412"} }
+func Commits() []string { return []string{First, BeforeRecovery, BeforeVerify, "0d0cef91"} }
 
 // buildScript builds the commit $1 in .cache unless it is already there, and prints the directory.
 // It removes the ProtectClock line from the systemd unit, as all users of the first release had to,
