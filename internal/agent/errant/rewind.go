@@ -252,6 +252,9 @@ func (r *rewinder) restoreOldRowValues(ctx context.Context, undoing db.Rewinder,
 	if len(plan.Rows) == 0 {
 		return in, nil
 	}
+	if err := plan.PreserveLogs(ctx, job.Files, in.Audit); err != nil { // the report usually has them all
+		return in, err
+	}
 	return in, r.undoRows(ctx, undoing, in, job, plan)
 }
 
@@ -322,21 +325,14 @@ func countRowStates(rows []txreport.ChangedRow, query func(string) ([]map[string
 	return t, nil
 }
 
-// resetBinaryLog saves the binary logs, and makes the server start new ones with the GTID state
+// resetBinaryLog makes the server start new binary logs with the GTID state
 // from before the errant transactions.
 func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoing db.Rewinder, in rewindState) error {
-	files, err := r.Database.BinaryLogs(ctx)
-	if err != nil {
-		return err
-	}
 	if err := undoing.FlushEngineLogs(ctx); err != nil {
 		return err
 	}
 	in.Undone = true
 	if err := r.saveRewindState(in); err != nil {
-		return err
-	}
-	if err := txreport.PreserveLogs(files, filepath.Join(in.Audit, txreport.SavedBinlogDir)); err != nil {
 		return err
 	}
 	var waiting *db.UnappliedTransactionsError // this error is harmless: the relay log is applied after the rewind

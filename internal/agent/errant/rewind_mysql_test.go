@@ -102,13 +102,6 @@ func newDivergedMySQL(t *testing.T) divergedMySQL {
 	return divergedMySQL{&divergedServer{Server: s, t: t, driver: driver}, s.QueryValue(t, "SELECT VERSION()")}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // run executes a script in a new session, and returns the new GTIDs.
 func (d divergedMySQL) run(script string) gtid.Set {
 	before := d.executed()
@@ -206,6 +199,11 @@ func TestRewindOnMySQL_RestoresEverythingOrChangesNothing(t *testing.T) {
 		})
 	}
 	t.Run("reused GTIDs get a new report", d.testReusedGTIDs)
+	t.Run("small disk", func(t *testing.T) {
+		d.prepare(t, strings.Join(largeHistory, "; "))
+		d.audit("DELETE FROM t")
+		d.rewindWithSmallDisk(t)
+	})
 	t.Run("lost node", d.testLostNode)
 	t.Run("MEMORY table", d.testMemoryTable)
 	t.Run("crashes", d.testCrashes)

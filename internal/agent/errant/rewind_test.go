@@ -79,6 +79,13 @@ func (d *divergedServer) diverge(t *testing.T, statements ...string) {
 	}
 }
 
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
@@ -169,7 +176,7 @@ func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
 				_, err = d.r.restoreOldRowValues(testContext(d.t), d.session().(db.Rewinder), in)
 			}
 			if in.Undone = true; err == nil {
-				err = errors.Join(d.r.saveRewindState(in), txreport.PreserveLogs(nil, filepath.Join(in.Audit, txreport.SavedBinlogDir)))
+				err = d.r.saveRewindState(in)
 			}
 			if err != nil {
 				d.t.Fatal(err)

@@ -10,13 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/baton-db/baton/internal/db/binlog"
 )
-
-// reservedDiskBytes is the disk space that CopyLogTail leaves free.
-const reservedDiskBytes = 64 << 20
 
 // CopyLogTail copies the newest part of the binary logs, at most maxBytes, into a new directory.
 // The copy is safe from changes that the server makes at its next start. If a log is too large,
@@ -26,11 +21,11 @@ func CopyLogTail(ctx context.Context, logs []string, dir string, maxBytes int64)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, nil, fmt.Errorf("create the directory for the binary log copy: %w", err)
 	}
-	var disk unix.Statfs_t
-	if err := unix.Statfs(dir, &disk); err != nil {
-		return nil, nil, fmt.Errorf("check the free disk space for the binary log copy: %w", err)
+	available, err := usableDiskBytes(dir)
+	if err != nil {
+		return nil, nil, err
 	}
-	if available := int64(disk.Bavail)*disk.Bsize - reservedDiskBytes; available < maxBytes {
+	if available < maxBytes {
 		notes = append(notes, fmt.Sprintf("only %d MiB of disk space was available in %s", max(available, 0)>>20, filepath.Dir(dir)))
 		maxBytes = available
 	}
@@ -104,7 +99,7 @@ func copyTail(ctx context.Context, log, to string, maxBytes int64) (copiedBytes,
 }
 
 // copyRange copies a byte range of a file in chunks, so that it can stop when ctx ends.
-func copyRange(ctx context.Context, out, in *os.File, from, n int64) error {
+func copyRange(ctx context.Context, out io.Writer, in *os.File, from, n int64) error {
 	if _, err := in.Seek(from, io.SeekStart); err != nil {
 		return err
 	}

@@ -127,8 +127,14 @@ func (j ReportJob) writeFiles(ctx context.Context, dir string) (Summary, error) 
 		c.summary.addFindings("this server's crash recovery removed these transactions from its binary log: no server has them, and they exist only in the log copy that was made before the restart")
 		c.summary.setCannotUndoReason("the server's crash recovery has already rolled back these transactions")
 	}
-	for _, f := range files {
-		if err := c.readFile(ctx, f); errors.Is(err, errStopParsing) {
+	var needed []string // the files up to the last one with an errant transaction
+	for i, f := range files {
+		before := c.summary.Transactions
+		err := c.readFile(ctx, f)
+		if c.summary.Transactions > before {
+			needed = files[:i+1]
+		}
+		if errors.Is(err, errStopParsing) {
 			break
 		} else if err != nil {
 			return Summary{}, err
@@ -142,35 +148,16 @@ func (j ReportJob) writeFiles(ctx context.Context, dir string) (Summary, error) 
 	if j.Flavor == flavor.MySQL {
 		c.summary.UndoInfo.Fingerprint = c.summary.UndoInfo.ReadFingerprint(files)
 		if c.summary.ChangesNoData() {
-			files = nil // otherwise a daily FLUSH would keep one binary log per day for ever
+			needed = nil // otherwise a daily FLUSH would keep one binary log per day for ever
 		}
 	}
-	if err := PreserveLogs(files, filepath.Join(dir, SavedBinlogDir)); err != nil {
+	if err := c.summary.UndoInfo.PreserveLogs(ctx, needed, dir); err != nil {
 		return Summary{}, err
 	}
 	if err := w.finish(c.summary); err != nil {
 		return Summary{}, err
 	}
 	return c.summary, syncDir(dir)
-}
-
-// PreserveLogs saves binary logs in a directory, because the logs contain the exact values that the
-// report files may round. It skips files that are already there. It creates hard links, which use
-// no space and remain after the server purges its logs. If linking fails, it copies the file.
-func PreserveLogs(files []string, dir string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("create the directory for the saved binary logs: %w", err)
-	}
-	for _, f := range files {
-		to := filepath.Join(dir, filepath.Base(f))
-		if _, err := os.Lstat(to); err == nil || os.Link(f, to) == nil {
-			continue
-		}
-		if err := copyFile(f, to); err != nil {
-			return fmt.Errorf("save binary log %s: %w", f, err)
-		}
-	}
-	return syncDir(dir)
 }
 
 func syncDir(dir string) error {

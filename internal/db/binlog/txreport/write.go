@@ -8,8 +8,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-
-	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
 // reportWriter is a transactionSink that writes all files of one report in a single pass over the
@@ -149,16 +147,4 @@ func (w *reportWriter) writeSummary(s Summary) error {
 	e := json.NewEncoder(f)
 	e.SetIndent("", "  ")
 	return errors.Join(e.Encode(s), f.syncAndClose())
-}
-
-func copyFile(from, to string) error {
-	in, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	return atomicfile.WriteFunc(to, 0o600, nil, func(out io.Writer) error {
-		_, err := io.Copy(out, in)
-		return err
-	})
 }
