@@ -73,6 +73,7 @@ func (e *stepRunner) performRejoinStep(ctx context.Context, s reconcile.Step) (n
 	}
 	var final errant.RewindRefusedError
 	if err != nil && s.StepKind == reconcile.StepRewind && rewinding != "" && !errors.As(err, &final) {
+		unfinished.Rejoin.RetryCause = err.Error()
 		return unfinished, err // the rewind is partly done and can be resumed, for example after a server outage
 	}
 

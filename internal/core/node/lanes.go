@@ -101,7 +101,11 @@ func (l *StepScheduler) MarkFinished(s reconcile.Step, failed bool, now cluster.
 	if l.retries == nil {
 		l.retries = map[string]retryState{}
 	}
-	wait := min(max(minRetryDelay, 2*l.retries[key].wait), maxRetryDelay)
+	limit := maxRetryDelay
+	if s.StepKind == reconcile.StepRewind { // each attempt may decode the binary log
+		limit = maxRepairDelay
+	}
+	wait := min(max(minRetryDelay, 2*l.retries[key].wait), limit)
 	l.retries[key] = retryState{retryAt: now.Add(wait), wait: wait}
 }
 

@@ -61,6 +61,7 @@ type VIPState struct {
 type RejoinState struct {
 	Finished         *cluster.RejoinResult
 	UnfinishedRewind string // describes a rewind that has started but not finished
+	RetryCause       string // the error of an attempt that will be repeated
 	Rewound          bool   // all errant transactions were undone
 }
 
@@ -125,6 +126,9 @@ func (n *Node) ApplyStepResult(s reconcile.Step, r StepResult) {
 	}
 	if j := r.Rejoin; j != nil {
 		n.RejoinProgress, n.Copy, n.Host.UnfinishedRewind = "", cluster.CopyProgress{}, j.UnfinishedRewind
+		if j.RetryCause != "" {
+			n.RejoinProgress = "failed, will retry: " + j.RetryCause
+		}
 		if j.Finished != nil {
 			n.RejoinResult = j.Finished
 		}
