@@ -26,7 +26,8 @@ func TestErrantTransactions_CostNoReplicaOnMySQL(t *testing.T) {
 		labSubtest{"FLUSH just before a failover", testFlushBlocksNoElection},
 		labSubtest{"write that stops the applier", testConflictingWriteIsRewound},
 		labSubtest{"cascading deletes after a restart", testDeletesCascadeAfterRestart},
-		labSubtest{"crash with a commit that cannot be undone", testCrashedPrimaryIsRecloned})
+		labSubtest{"crash with a commit that cannot be undone", testCrashedPrimaryIsRecloned},
+		labSubtest{"rewind that is refused after its start", testRefusedRewindIsReplacedByReclone})
 }
 
 // flushPrivileges makes a server log a transaction, and returns a query that is true on the servers
@@ -132,4 +133,28 @@ func testCrashedPrimaryIsRecloned(t *testing.T, l *lab.Lab) {
 	if kept, err := l.DataDirs.LeftoverDirs(old); err != nil || len(kept) != 1 {
 		t.Errorf("the old data of %s is in %v (%v), want one directory", old, kept, err)
 	}
+}
+
+// testRefusedRewindIsReplacedByReclone changes the errant row outside the binary log, which the report
+// cannot show.
+func testRefusedRewindIsReplacedByReclone(t *testing.T, l *lab.Lab) {
+	old := currentPrimary(t, l)
+	execOn(t, l, old, "DROP TABLE IF EXISTS app.orders", "CREATE TABLE app.orders (id INT PRIMARY KEY, v TEXT)", "INSERT INTO app.orders VALUES (4, 'kept')")
+	mustRunBaton(t, l, old, "config", "set", "durability.alone=wait")
+	uuid, err := l.Servers.QueryValue(testContext(t), old, "SELECT @@server_uuid")
+	noError(t, err)
+	c := startWaitingCommit(t, l, 6)
+	mustInjectFault(t, l, "power", old)
+	retryBatonUntilSuccess(t, l, replicaNames(l, old)[0], "resume")
+	primary := waitForNewPrimary(t, l, old)
+	retryBatonUntilSuccess(t, l, primary, "pause")
+	_, err = l.Faults.Heal(c.ctx)
+	noError(t, err)
+	c.requireReport("no", "waited for a replica")
+	noError(t, execOnReadOnlyServer(t, l, old, "SET sql_log_bin = 0", "UPDATE app.orders SET v = 'unlogged' WHERE id = 6"))
+	mustRunBaton(t, l, primary, "resume")
+
+	waitForQueryResult(t, l, old, "SELECT @@server_uuid = '"+uuid+"'", "0") // so the copy reuses no GTID
+	waitSteady(t, l)
+	assertRowsOnAllServers(t, l, "app.orders", "4 kept")
 }

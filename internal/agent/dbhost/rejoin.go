@@ -84,5 +84,6 @@ func (e *stepRunner) performRejoinStep(ctx context.Context, s reconcile.Step) (n
 		e.Log.Error("the rejoin failed", "step", s.String(), "request", s.RequestID, "err", err)
 	}
 	undone := s.StepKind != reconcile.StepReclone && err == nil
-	return node.StepResult{Rejoin: &node.RejoinState{Finished: outcome, UnfinishedRewind: rewinding, Rewound: undone}}, nil
+	return node.StepResult{Rejoin: &node.RejoinState{Finished: outcome, UnfinishedRewind: rewinding, Rewound: undone,
+		RewindRefused: errors.Is(err, errant.ErrNeedsReclone)}}, nil
 }

@@ -38,6 +38,7 @@ type auditor struct {
 	wake            chan struct{}
 	mu              sync.Mutex
 	latestNodeState nodeState
+	refusedRewind   gtid.Set // the transactions whose rewind has ended with ErrNeedsReclone
 
 	hasReportFailed bool   // the last attempt to write a report has failed; only run uses it
 	recloneObstacle string // the last logged error of MeasureReclone; only run uses it
@@ -101,7 +102,7 @@ func (a *auditor) run(ctx context.Context) {
 		switch {
 		case now.errant.IsZero():
 			last = TransactionReport{}
-		case last.needsReclone() && last.errant.Equal(now.errant):
+		case a.needsReclone(last) && last.errant.Equal(now.errant):
 			last.recloneBytes = a.measureReclone(ctx) // the operator may have freed disk space or changed the limit
 			a.OnAudit(last.errant, last.toErrantSummary())
 		default:
@@ -110,7 +111,7 @@ func (a *auditor) run(ctx context.Context) {
 		if last.err != nil && ctx.Err() == nil {
 			a.Log.Warn("failed to audit the errant transactions", "err", last.err)
 		}
-		if last.err != nil || last.needsReclone() {
+		if last.err != nil || a.needsReclone(last) {
 			retry.Reset(auditRetryInterval)
 		}
 	}
@@ -121,7 +122,7 @@ func (a *auditor) audit(ctx context.Context, now nodeState) TransactionReport {
 	found := a.findOrCreateReport(ctx, now)
 	found.hasUnmanagedAcks = now.primaryEpoch.Commits.ForeignAcks
 	found.isWrittenAsReplica = now.primaryEpoch.isBefore(now.errant)
-	if found.needsReclone() {
+	if a.needsReclone(found) {
 		found.recloneBytes = a.measureReclone(ctx)
 	}
 	if ctx.Err() != nil {
@@ -143,9 +144,19 @@ func (a *auditor) audit(ctx context.Context, now nodeState) TransactionReport {
 }
 
 // needsReclone reports whether the transactions are unacknowledged and cannot be undone.
-func (a TransactionReport) needsReclone() bool {
-	s := a.toErrantSummary()
-	return s.Unacknowledged && !s.Undoable
+func (a *auditor) needsReclone(report TransactionReport) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	s := report.toErrantSummary()
+	return s.Unacknowledged && (!s.Undoable || a.refusedRewind.Equal(report.errant))
+}
+
+// recordRefusedRewind makes the auditor check whether a reclone can replace the rewind.
+func (a *auditor) recordRefusedRewind(errant gtid.Set) {
+	a.mu.Lock()
+	a.refusedRewind = errant
+	a.mu.Unlock()
+	notifyNonBlocking(a.wake)
 }
 
 // measureReclone returns cluster.ErrantSummary.RecloneBytes, and logs once why it is 0.

@@ -70,6 +70,14 @@ func refuseRewindf(format string, args ...any) error {
 	return RewindRefusedError(fmt.Sprintf(format, args...))
 }
 
+// ErrNeedsReclone marks a refusal that has changed nothing, and whose cause is in the reported
+// transactions or their rows. It excludes a server with newer writes, which no report covers.
+var ErrNeedsReclone = errors.New("give this server new data (reclone)")
+
+func refuseUndof(format string, args ...any) error {
+	return fmt.Errorf("%w; %w", refuseRewindf(format, args...), ErrNeedsReclone)
+}
+
 // DescribeUnfinishedRewind describes a rewind that is in progress or was interrupted by an agent
 // crash. It returns "" if there is none.
 func (r *rewinder) DescribeUnfinishedRewind() string {
@@ -126,6 +134,9 @@ func (r *rewinder) startOrResume(ctx context.Context, session db.Session) (summa
 	}
 	if !in.Undone {
 		if in, err = r.restoreOldRowValues(ctx, undoing, in); err != nil {
+			if errors.Is(err, ErrNeedsReclone) {
+				r.auditor.recordRefusedRewind(in.Errant)
+			}
 			return "", err
 		}
 	}
@@ -269,16 +280,16 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindS
 	case err != nil:
 		return err
 	case counts.modifiedRow != nil:
-		return refuseRewindf("a row of %s, changed by %s, has neither its old nor its new values: "+
-			"it was changed outside the binary log. Give this server new data (reclone)",
+		return refuseUndof("a row of %s, changed by %s, has neither its old nor its new values: "+
+			"it was changed outside the binary log",
 			counts.modifiedRow.Table, strings.Join(counts.modifiedRow.GTIDs, ", ")) // the error omits the row's key; only the report shows it
 	case counts.withOldValues == 0:
 		// Rows that match both images are undone too, because the decoder's rounding can hide a change.
 	case counts.withNewValues == 0 && isResumed:
 		return nil
 	default:
-		return refuseRewindf("%d rows have their new values and %d have their old values: "+
-			"they were changed outside the binary log. Give this server new data (reclone)", counts.withNewValues, counts.withOldValues)
+		return refuseUndof("%d rows have their new values and %d have their old values: "+
+			"they were changed outside the binary log", counts.withNewValues, counts.withOldValues)
 	}
 
 	if err := r.saveRewindState(in); err != nil {
@@ -297,7 +308,7 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindS
 	if err == nil || mayHaveCommitted || errors.Is(err, db.ErrSessionBroken) || ctx.Err() != nil {
 		return err
 	}
-	return errors.Join(refuseRewindf("%v. Nothing was changed; give this server new data (reclone)", err),
+	return errors.Join(refuseUndof("%v. Nothing was changed", err),
 		os.Remove(filepath.Join(r.StateDir, rewindStateFile)))
 }
 

@@ -33,9 +33,9 @@ func (r *rewinder) checkUndoPlan(ctx context.Context, in rewindState, plan txrep
 	case !own.IsZero():
 		return refuseRewindf("the server has been written to since the audit (%s). Stop the writes, and try again", own)
 	case plan.Blocker != "":
-		return refuseRewindf("%s. Give this server new data (reclone)", plan.Blocker)
+		return refuseUndof("%s", plan.Blocker)
 	case plan.File != reported.File || plan.Position != reported.Position:
-		return refuseRewindf("binary log %s no longer has the first transaction. Give this server new data (reclone)", reported.File)
+		return refuseUndof("binary log %s no longer has the first transaction", reported.File)
 	case !r.isLogUnchanged(in, logged):
 		return refuseChangedLog(in, logged)
 	}

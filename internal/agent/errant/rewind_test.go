@@ -277,6 +277,9 @@ func TestRewind_RefusalChangesNothing(t *testing.T) {
 			if final := errors.As(err, &refused); final == (name == "the server takes writes") {
 				t.Errorf("the error is a permanent refusal: %t", final)
 			}
+			if got := errors.Is(err, ErrNeedsReclone); got != strings.Contains(tt.want, "values") {
+				t.Errorf("the error permits an automatic reclone: %t", got)
+			}
 			if d.tableContents() != rows || d.gtidState() != state {
 				t.Errorf("it is now %s with %s, it was %s with %s", d.tableContents(), d.gtidState(), rows, state)
 			}

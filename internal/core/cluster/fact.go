@@ -234,6 +234,9 @@ type ErrantSummary struct {
 	// explains why not.
 	Undoable     bool   `json:"undoable,omitempty"`
 	UndoObstacle string `json:"in_the_way,omitempty"`
+	// RewindRefused is true if a rewind has found an obstacle that the report does not show. Only the
+	// operator starts another rewind.
+	RewindRefused bool `json:"rewind_refused,omitempty"`
 	// RecloneBytes is the size of the largest data on the node and its possible donors, plus the old data
 	// that earlier reclones have kept. It is 0 unless the node has found that it can receive a copy
 	// without an operator.

@@ -131,14 +131,14 @@ func (w World) whyRejoinRefused(q cluster.Request, now cluster.Instant) *cluster
 // configuredRejoinMethod returns the rejoin method that the configuration selects for a diverged
 // server.
 func (w World) configuredRejoinMethod(f cluster.Fact) cluster.RejoinMethod {
+	if w.shouldRecloneInsteadOfRewind(f) {
+		return cluster.RejoinReclone
+	}
 	if f.ErrantReport.NoDataChanged && f.ErrantReport.Undoable {
 		return cluster.RejoinRewind // the errant transactions changed no data, so there is nothing to lose or review
 	}
 	if w.Settings.Rejoin.Unacknowledged == cluster.RejoinRewind && f.ErrantReport.Undoable && (w.hasOnlyOwnProbeWrites(f) || w.isUnacknowledgedAtOrigin(f.Errant)) {
 		return cluster.RejoinRewind
-	}
-	if w.shouldRecloneInsteadOfRewind(f) {
-		return cluster.RejoinReclone
 	}
 	if f.ErrantReport.Unacknowledged {
 		return cmp.Or(w.Settings.Rejoin.Unacknowledged, cluster.RejoinHold)
@@ -200,6 +200,9 @@ func startAutomaticRejoin(w World, now cluster.Instant) Outcome {
 			p, why = PlanRejoin(w, q, now), "because no other node could take over"
 		}
 		if p.Refusal != nil || p.Method == cluster.RejoinHold {
+			continue
+		}
+		if p.Method == cluster.RejoinRewind && f.ErrantReport.RewindRefused {
 			continue
 		}
 		next := w.beginRejoin(w.Record, cluster.Rejoin{ID: q.ID, Node: n, Method: p.Method, Donor: p.Donor})
@@ -506,10 +509,8 @@ func finishRejoin(w World, now cluster.Instant) Outcome {
 	why, detail := cluster.RejoinEnded, fmt.Sprintf("%s has rejoined (%s)", j.Node, j.Method)
 	if res.Failed != "" {
 		why, detail = cluster.RejoinFailed, fmt.Sprintf("%s: %s", j, res.Failed)
-		undone := w.fact(j.Node).RejoinResult.Failed == "" && j.Method == cluster.RejoinRewind
-		interrupted := j.Donor != "" && !w.isAlive(j.Donor, now) // a retry can use another donor
-		if j.By == "" && !undone && !interrupted && !slices.Contains(next.HeldNodes, j.Node) {
-			next.HeldNodes = append(slices.Clone(next.HeldNodes), j.Node) // an automatic retry would fail in the same way
+		if w.shouldHoldAfterFailure(*j, now) && !slices.Contains(next.HeldNodes, j.Node) {
+			next.HeldNodes = append(slices.Clone(next.HeldNodes), j.Node)
 			slices.Sort(next.HeldNodes)
 		}
 	}

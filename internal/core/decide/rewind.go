@@ -12,9 +12,30 @@ import (
 // shouldRecloneInsteadOfRewind reports whether a reclone replaces the configured rewind. That requires
 // unacknowledged transactions that cannot be undone, and data within rejoin.reclone_limit.
 func (w World) shouldRecloneInsteadOfRewind(f cluster.Fact) bool {
-	policy, report := w.Settings.Rejoin, f.ErrantReport
-	return policy.Unacknowledged == cluster.RejoinRewind && report.Unacknowledged && !report.Undoable &&
-		report.RecloneBytes > 0 && report.RecloneBytes <= policy.RecloneLimit
+	size := f.ErrantReport.RecloneBytes
+	return w.allowsRecloneInsteadOfRewind(f.ErrantReport) && size > 0 && size <= w.Settings.Rejoin.RecloneLimit
+}
+
+// allowsRecloneInsteadOfRewind is shouldRecloneInsteadOfRewind without the size, which the node may
+// still have to measure.
+func (w World) allowsRecloneInsteadOfRewind(report cluster.ErrantSummary) bool {
+	policy := w.Settings.Rejoin
+	return policy.Unacknowledged == cluster.RejoinRewind && policy.RecloneLimit > 0 && report.Unacknowledged &&
+		(!report.Undoable || report.RewindRefused)
+}
+
+// shouldHoldAfterFailure reports whether the node of a failed rejoin must wait for the operator.
+func (w World) shouldHoldAfterFailure(j cluster.Rejoin, now cluster.Instant) bool {
+	f, isAutomatic := w.fact(j.Node), j.By == ""
+	switch {
+	case j.Method == cluster.RejoinRewind && f.RejoinResult.Failed == "":
+		return false // the transactions were undone
+	case j.Donor != "" && !w.isAlive(j.Donor, now):
+		return false // a retry can use another donor
+	case f.ErrantReport.RewindRefused && w.allowsRecloneInsteadOfRewind(f.ErrantReport):
+		return !isAutomatic // a reclone follows, unless the operator has asked for a rewind
+	}
+	return isAutomatic // an automatic retry would fail in the same way
 }
 
 // rewindForForcedElection starts the rewind of a server with errant transactions during a forced

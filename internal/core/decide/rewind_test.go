@@ -149,3 +149,32 @@ func TestAutomaticRewind_UndoesWriteProbesOfFormerPrimary(t *testing.T) {
 		}
 	}
 }
+
+func TestRewind_LateRefusalFallsBackToReclone(t *testing.T) {
+	for name, tt := range map[string]struct {
+		by                           string
+		size, limit                  int64
+		isOtherError, isAcknowledged bool
+		wantHeld, wantReclone        bool
+	}{
+		"within the limit":      {size: 5, limit: 5, wantReclone: true},
+		"not measured yet":      {limit: 5},
+		"above the limit":       {size: 6, limit: 5},
+		"no limit is set":       {wantHeld: true},
+		"requested rewind":      {by: "bob", size: 5, limit: 5, wantHeld: true},
+		"another error":         {isOtherError: true, size: 5, limit: 5, wantHeld: true},
+		"possibly acknowledged": {isAcknowledged: true, size: 5, limit: 5, wantHeld: true},
+	} {
+		w := newWorld(withDivergence("db3"), withRejoinResult("db3", "refused"), withErrantReport("db3", cluster.ErrantSummary{
+			ReportPath: "there", Undoable: true, Unacknowledged: !tt.isAcknowledged, RewindRefused: !tt.isOtherError, RecloneBytes: tt.size}))
+		w.Settings.Rejoin = cluster.RejoinPolicy{Unacknowledged: cluster.RejoinRewind, RecloneLimit: tt.limit}
+		w.Record.Rejoin = &cluster.Rejoin{ID: "r0", Node: "db3", Method: cluster.RejoinRewind, By: tt.by}
+		w.Record = *finishRejoin(w, testNow).Next
+		if isHeld := len(w.Record.HeldNodes) > 0; isHeld != tt.wantHeld {
+			t.Errorf("%s: the node is held: %t", name, isHeld)
+		}
+		if next := startAutomaticRejoin(w, testNow).Next; (next != nil) != tt.wantReclone || next != nil && next.Rejoin.Method != cluster.RejoinReclone {
+			t.Errorf("%s: the next record is %+v", name, next)
+		}
+	}
+}

@@ -46,6 +46,7 @@ func (n *Node) SetErrantGTIDs(errant gtid.Set) { n.Divergence.Errant = errant }
 
 // SetErrantReport stores the summary of a report on the given errant transactions.
 func (n *Node) SetErrantReport(errant gtid.Set, summary cluster.ErrantSummary) {
+	summary.RewindRefused = n.ErrantReport.RewindRefused && errant.Equal(n.AuditedErrant)
 	n.AuditedErrant, n.ErrantReport = errant, summary
 	n.Divergence = n.Divergence.AfterAudit(errant, summary, n.Server.UUID)
 }

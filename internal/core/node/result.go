@@ -62,6 +62,7 @@ type RejoinState struct {
 	Finished         *cluster.RejoinResult
 	UnfinishedRewind string // describes a rewind that has started but not finished
 	RetryCause       string // the error of an attempt that will be repeated
+	RewindRefused    bool   // see cluster.ErrantSummary.RewindRefused
 	Rewound          bool   // all errant transactions were undone
 }
 
@@ -130,7 +131,7 @@ func (n *Node) ApplyStepResult(s reconcile.Step, r StepResult) {
 			n.RejoinProgress = "failed, will retry: " + j.RetryCause
 		}
 		if j.Finished != nil {
-			n.RejoinResult = j.Finished
+			n.RejoinResult, n.ErrantReport.RewindRefused = j.Finished, j.RewindRefused
 		}
 		if j.Rewound {
 			n.Divergence = n.Divergence.AfterRewind() // clear the errant GTID set now, because there may be no primary to compare with
