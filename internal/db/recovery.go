@@ -85,6 +85,13 @@ type EmptyTransactionWriter interface {
 	WriteEmptyTransactions(ctx context.Context, gtids gtid.Set) error
 }
 
+// GTIDReserver is the Session of a server that assigns the lowest unused GTID, as MySQL does.
+type GTIDReserver interface {
+	// ReserveGTIDs durably logs an empty transaction for each GTID, while the server stays read-only.
+	// Commits must not wait for semi-sync acknowledgements.
+	ReserveGTIDs(ctx context.Context, gtids gtid.Set) error
+}
+
 // RewindPrivilegeChecker is a Server on which a rewind needs an optional privilege.
 type RewindPrivilegeChecker interface {
 	// CheckRewindPrivilege returns a problem if the agent's account lacks that privilege.

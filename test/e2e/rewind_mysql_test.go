@@ -52,17 +52,24 @@ func testFlushStopsNoReplica(t *testing.T, l *lab.Lab) {
 	}
 }
 
-// testCrashedPrimaryIsRewound also makes the rewound server the primary again, so that it uses the
-// GTID of the rewound transaction for another row.
+// testCrashedPrimaryIsRewound also makes the rewound server the primary again, and checks that an
+// outside replica which has the rewound transaction skips no new one.
 func testCrashedPrimaryIsRewound(t *testing.T, l *lab.Lab) {
 	old := currentPrimary(t, l)
 	execOn(t, l, old, "CREATE TABLE app.orders (id INT PRIMARY KEY, v TEXT)")
 	mustRunBaton(t, l, old, "config", "set", "durability.alone=wait")
 	uuid, err := l.Servers.QueryValue(testContext(t), old, "SELECT @@server_uuid")
 	noError(t, err)
+	outside := startOutsideReplica(t, l, old)
 	c := startWaitingCommit(t, l, 1)
+	outside.awaitValue(t, c.countSQL(), "1")
+	outside.exec(t, "STOP REPLICA")
+	var received string
+	noError(t, outside.db.QueryRow("SELECT @@global.gtid_executed").Scan(&received))
 	c.failOver("power")
 	c.requireUnacknowledged()
+	awaitValue(t, l, c.primary, fmt.Sprintf("SELECT GTID_SUBSET('%s', @@global.gtid_executed)", received), "1")
+	outside.exec(t, "DELETE FROM app.orders")           // the operator removes the rewound row
 	awaitValue(t, l, old, "SELECT @@server_uuid", uuid) // a reclone would change it
 
 	retryBatonUntilSuccess(t, l, old, "switchover", "--to", old)
@@ -70,6 +77,12 @@ func testCrashedPrimaryIsRewound(t *testing.T, l *lab.Lab) {
 	mustRunBaton(t, l, old, "config", "set", "durability.alone=continue")
 	waitSteady(t, l)
 	assertRowsOnAllServers(t, l, "app.orders", "1 kept")
+	outside.exec(t, "START REPLICA")
+	outside.awaitValue(t, "SELECT v FROM app.orders", "kept")
+	const markers = "SELECT COUNT(*) FROM baton.epochs" // the marker is a new primary's first transaction
+	want, err := l.Servers.QueryValue(c.ctx, old, markers)
+	noError(t, err)
+	outside.awaitValue(t, markers, want)
 }
 
 // testFlushBlocksNoElection pauses the cluster, so that the primary does not adopt the GTIDs.

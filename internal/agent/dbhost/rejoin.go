@@ -35,6 +35,7 @@ func (h *Host) initCloner(own config.Server) {
 // other nodes. After a failure, the operator who requested the rejoin decides whether to retry.
 func (e *stepRunner) performRejoinStep(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	var detail string
+	var rewind errant.RewindResult
 	var err error
 	e.reportRejoinProgress("%s started", s.StepKind)
 	e.gtidHistory.Pause()
@@ -56,7 +57,8 @@ func (e *stepRunner) performRejoinStep(ctx context.Context, s reconcile.Step) (n
 			detail, err = e.cloner.Run(ctx, s)
 		}
 	case reconcile.StepRewind:
-		detail, err = e.errantData.Rewind(ctx, e.WithDBSession)
+		rewind, err = e.errantData.Rewind(ctx, e.WithDBSession)
+		detail = rewind.Summary
 	}
 
 	if err == nil && s.StepKind != reconcile.StepRewind {
@@ -85,5 +87,5 @@ func (e *stepRunner) performRejoinStep(ctx context.Context, s reconcile.Step) (n
 	}
 	undone := s.StepKind != reconcile.StepReclone && err == nil
 	return node.StepResult{Rejoin: &node.RejoinState{Finished: outcome, UnfinishedRewind: rewinding, Rewound: undone,
-		RewindRefused: errors.Is(err, errant.ErrNeedsReclone)}}, nil
+		EmptyGTIDs: rewind.EmptyGTIDs, RewindRefused: errors.Is(err, errant.ErrNeedsReclone)}}, nil
 }

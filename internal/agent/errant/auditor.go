@@ -221,7 +221,7 @@ func (a *auditor) findReport(ctx context.Context, errant gtid.Set) (*Transaction
 }
 
 // isReportCurrent reports whether a report describes the transactions that have its GTIDs now. After
-// a rewind, MySQL gives the same GTIDs to new transactions.
+// a rewind, MySQL has empty transactions with the same GTIDs.
 func (a *auditor) isReportCurrent(ctx context.Context, u txreport.UndoInfo) (bool, error) {
 	if a.Flavor != flavor.MySQL {
 		return true, nil
@@ -273,7 +273,7 @@ func (a *auditor) newReportJob(ctx context.Context, now nodeState) (txreport.Rep
 		return txreport.ReportJob{}, err
 	}
 	job := txreport.ReportJob{
-		DecoderProgram: a.BinlogProgram, Container: a.Container, Flavor: a.Flavor, Files: files, ErrantGTIDs: now.errant,
+		DecoderProgram: a.BinlogProgram, Container: a.Container, Flavor: a.Flavor, Files: files, ErrantGTIDs: now.errant, ServerUUID: now.server.UUID,
 		Cluster: a.Cluster, Node: a.Node, Primary: now.record.Primary, Epoch: now.record.Epoch, At: time.Now(),
 		DescribeTable: a.describeTable, StartCommand: startLowPriorityProcess, MaxUndoRows: maxRewindRows, Notes: now.primaryEpoch.auditWarnings(),
 	}

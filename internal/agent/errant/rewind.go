@@ -28,7 +28,8 @@ import (
 //   - The log has the transactions, and the rows have their old values: the rows are restored, but
 //     the log is not reset.
 //   - The log is empty: it was just reset.
-//   - The log has the GTID state from before the transactions: the rewind is complete.
+//   - The log has the GTID state from before the transactions: the rewind is complete, except that
+//     MySQL then logs its own rewound GTIDs as empty transactions. A resumed rewind logs them again.
 //
 // The rows are changed in one transaction, which commits only after every row was read back with
 // its old value, so there is no partial state. Any other state was caused outside Baton: the rewind
@@ -98,56 +99,66 @@ const maxRewindAttempts = 3
 // WithSessionFunc calls do with exclusive use of a server session.
 type WithSessionFunc func(ctx context.Context, do func(db.Session) error) error
 
+// RewindResult describes a finished rewind.
+type RewindResult struct {
+	Summary    string
+	EmptyGTIDs gtid.Set // the rewound GTIDs that the server keeps as empty transactions
+}
+
 // Rewind undoes this server's errant transactions and returns a summary.
-func (r *rewinder) Rewind(ctx context.Context, withSession WithSessionFunc) (summary string, err error) {
+func (r *rewinder) Rewind(ctx context.Context, withSession WithSessionFunc) (result RewindResult, err error) {
 	for range maxRewindAttempts {
 		err = withSession(ctx, func(session db.Session) (err error) {
-			summary, err = r.startOrResume(ctx, session)
+			result, err = r.startOrResume(ctx, session)
 			return err
 		})
 		if !errors.Is(err, db.ErrSessionBroken) || ctx.Err() != nil {
 			break
 		}
 	}
-	return summary, err
+	return result, err
 }
 
 // startOrResume starts or resumes a rewind and returns a summary. The server must be read-only and
 // must not be receiving from a source.
-func (r *rewinder) startOrResume(ctx context.Context, session db.Session) (summary string, err error) {
+func (r *rewinder) startOrResume(ctx context.Context, session db.Session) (result RewindResult, err error) {
 	undoing, ok := session.(db.Rewinder)
 	if !ok {
-		return "", refuseRewindf("this server does not support a rewind")
+		return result, refuseRewindf("this server does not support a rewind")
 	}
 	in, begun, err := r.loadRewindState()
 	if err == nil && !begun {
 		in, err = r.planRewind(ctx)
 	}
 	if errors.Is(err, errNothingToRewind) {
-		return "there was nothing left to rewind", ctx.Err()
+		return RewindResult{Summary: "there was nothing left to rewind"}, ctx.Err()
 	}
 	if err != nil {
-		return "", err
+		return result, err
 	}
 	if err := r.ensureNoWrites(ctx, session); err != nil {
-		return "", err
+		return result, err
 	}
 	if !in.Undone {
 		if in, err = r.restoreOldRowValues(ctx, undoing, in); err != nil {
 			if errors.Is(err, ErrNeedsReclone) {
 				r.auditor.recordRefusedRewind(in.Errant)
 			}
-			return "", err
+			return result, err
 		}
 	}
 	if err := r.resetBinaryLog(ctx, session, undoing, in); err != nil {
-		return "", err
+		return result, err
+	}
+	emptyGTIDs, err := r.reserveOwnGTIDs(ctx, session, in)
+	if err != nil {
+		return result, err
 	}
 	if err := os.Remove(filepath.Join(r.StateDir, rewindStateFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("delete the rewind's state file: %w", err)
+		return result, fmt.Errorf("delete the rewind's state file: %w", err)
 	}
 	r.Log.Warn("rewound the errant transactions", "gtids", in.Errant.String(), "what", in.Summary, "written_down", in.Audit)
-	return in.Summary, nil
+	return RewindResult{Summary: in.Summary, EmptyGTIDs: emptyGTIDs}, nil
 }
 
 // ensureNoWrites checks that nothing else can change rows on this server.
@@ -361,6 +372,26 @@ func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoi
 		return fmt.Errorf("the binary log has %q after its reset, want %s", logged, in.State)
 	}
 	return err
+}
+
+// reserveOwnGTIDs logs an empty transaction for each rewound GTID that a MySQL server would otherwise
+// give to a new transaction. A consumer that has received the old transaction would skip the new one.
+func (r *rewinder) reserveOwnGTIDs(ctx context.Context, session db.Session, in rewindState) (gtid.Set, error) {
+	reserver, can := session.(db.GTIDReserver)
+	if !can {
+		return gtid.Set{}, nil
+	}
+	o, err := r.Database.Observe(ctx)
+	if err != nil {
+		return gtid.Set{}, err
+	}
+	if o.Server.SemiSyncSource.Enabled { // after a restart; no replica would acknowledge the commits
+		if err := session.SetSourceSemiSync(ctx, false, 1); err != nil {
+			return gtid.Set{}, err
+		}
+	}
+	own := in.Errant.FilterByServerUUID(o.Server.UUID).WithoutTaggedGTIDs()
+	return own, reserver.ReserveGTIDs(ctx, own)
 }
 
 // loadRewindState reads the state of a rewind in progress. It discards that state if the server's data

@@ -38,6 +38,8 @@ func (r *rewinder) checkUndoPlan(ctx context.Context, in rewindState, plan txrep
 		return refuseUndof("binary log %s no longer has the first transaction", reported.File)
 	case !r.isLogUnchanged(in, logged):
 		return refuseChangedLog(in, logged)
+	case len(plan.Rows) > 0 && txreport.HasOwnTaggedGTIDs(in.Errant, o.Server.UUID): // an earlier version wrote the report
+		return refuseUndof(txreport.TaggedGTIDsBlocker)
 	}
 	if err := r.checkLostNodes(in.Errant.FilterByServerUUID(o.Server.UUID)); err != nil || len(plan.Rows) == 0 {
 		return err
@@ -45,7 +47,7 @@ func (r *rewinder) checkUndoPlan(ctx context.Context, in rewindState, plan txrep
 	return r.checkPrivilege(ctx)
 }
 
-// checkLostNodes refuses to free a MySQL server's own GTIDs while a node that `baton recover` has
+// checkLostNodes refuses to rewind a MySQL server's own GTIDs while a node that `baton recover` has
 // declared lost may have them. decide.whyGTIDsCannotBeReused checks the members of the cluster.
 func (r *rewinder) checkLostNodes(own gtid.Set) error {
 	r.auditor.mu.Lock()
@@ -96,6 +98,16 @@ func (r *rewinder) checkNothingLoggedSince(ctx context.Context, undoing db.Rewin
 	}
 	if r.Flavor == flavor.MySQL && o.Server.Purged.Equal(logged) && in.State.Union(in.Errant).Contains(logged) {
 		return nil // the server crashed after it had deleted the logs, but before it emptied mysql.gtid_executed
+	}
+	if r.Flavor == flavor.MySQL && o.Server.Purged.Equal(in.State) && in.State.Union(in.Errant).Contains(logged) {
+		// Either reserveOwnGTIDs was interrupted, or a client's write has got one of the GTIDs.
+		job, err := r.auditor.newReportJob(ctx, nodeState{errant: logged.Subtract(in.State)})
+		if err != nil {
+			return err
+		}
+		if plan, err := job.PlanUndo(ctx); err != nil || plan.Blocker == "" && len(plan.Rows) == 0 {
+			return err
+		}
 	}
 	return refuseChangedLog(in, logged)
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -49,7 +50,8 @@ var mysqlRewindCases = []mysqlRewindCase{
 	{name: "JSON", tables: jsonTable, lost: "UPDATE j SET j = JSON_SET(j, '$.n', 2)", refusedOn57: "cannot decode its JSON"},
 	{name: "compressed transactions", since: "8.0.20", lost: "SET binlog_transaction_compression = ON; " + mixedChanges},
 	{name: "logged original statements", lost: "SET binlog_rows_query_log_events = ON; " + mixedChanges},
-	{name: "tagged GTIDs", since: "8.3", lost: "DELETE FROM t WHERE id = 1; SET gtid_next = 'AUTOMATIC:replica_fix'; " + mixedChanges},
+	{name: "tagged GTIDs", since: "8.3", lost: "DELETE FROM t WHERE id = 1; SET gtid_next = 'AUTOMATIC:replica_fix'; " + mixedChanges, refused: "tagged GTIDs"},
+	{name: "another server's tagged GTID", since: "8.3", lost: "DELETE FROM t WHERE id = 1; SET gtid_next = '11111111-1111-1111-1111-111111111111:replica_fix:1'; DELETE FROM t"},
 	{name: "savepoint", lost: "BEGIN; DELETE FROM t WHERE id = 1; SAVEPOINT s; DELETE FROM t; ROLLBACK TO s; COMMIT"},
 	{name: "partitions", tables: "ALTER TABLE t PARTITION BY HASH (id) PARTITIONS 3", lost: mixedChanges},
 	{name: "triggers", tables: "CREATE TABLE l (id INT AUTO_INCREMENT PRIMARY KEY); CREATE TRIGGER g AFTER UPDATE ON t FOR EACH ROW INSERT INTO l VALUES ()", lost: mixedChanges},
@@ -158,11 +160,21 @@ func (d divergedMySQL) assertState(rows string, gtids gtid.Set) {
 	}
 }
 
+// ownErrant returns the errant GTIDs that the server has assigned.
+func (d divergedMySQL) ownErrant() gtid.Set {
+	return d.errant.FilterByServerUUID(d.QueryValue(d.t, "SELECT @@server_uuid"))
+}
+
+// assertRewinds checks that a rewind leaves the transactions want, and the server's own errant GTIDs in
+// its new binary log.
 func (d divergedMySQL) assertRewinds(want gtid.Set) {
 	d.t.Helper()
-	_, err := d.rewind()
+	result, err := d.rewind()
 	must(d.t, err)
-	d.assertState(d.rows, want)
+	d.assertState(d.rows, want.Union(d.ownErrant()))
+	if purged := d.QueryValue(d.t, "SELECT @@global.gtid_purged"); !gtid.MustParse(purged).Equal(want) || !result.EmptyGTIDs.Equal(d.ownErrant()) {
+		d.t.Errorf("%s is purged and %s is empty, want %s and %s", purged, result.EmptyGTIDs, want, d.ownErrant())
+	}
 }
 
 func (d divergedMySQL) assertRefuses(why string) {
@@ -198,7 +210,7 @@ func TestRewindOnMySQL_RestoresEverythingOrChangesNothing(t *testing.T) {
 			}
 		})
 	}
-	t.Run("reused GTIDs get a new report", d.testReusedGTIDs)
+	t.Run("GTIDs stay in use", d.testReservedGTIDs)
 	t.Run("small disk", func(t *testing.T) {
 		d.prepare(t, strings.Join(largeHistory, "; "))
 		d.audit("DELETE FROM t")
@@ -212,12 +224,17 @@ func TestRewindOnMySQL_RestoresEverythingOrChangesNothing(t *testing.T) {
 	}
 }
 
-func (d divergedMySQL) testReusedGTIDs(t *testing.T) {
+func (d divergedMySQL) testReservedGTIDs(t *testing.T) {
 	d.prepare(t, "")
-	first := d.audit("FLUSH PRIVILEGES")
+	d.audit(mixedChanges)
 	d.assertRewinds(d.executed().Subtract(d.errant))
-	if second := d.audit("DELETE FROM t"); !second.errant.Equal(first.errant) || second.Summary.Rows != 3 {
-		t.Errorf("after the rewind of %s, the report is %+v", first.errant, second.Summary)
+
+	// An agent that restarts before the primary has adopted the GTIDs audits them again.
+	if got := d.r.auditor.findOrCreateReport(t.Context(), d.r.auditor.latestNodeState).toErrantSummary(); !got.NoDataChanged || !got.Undoable {
+		t.Errorf("after the rewind, the report is %+v", got)
+	}
+	if next := d.run("DELETE FROM t"); d.errant.Contains(next) {
+		t.Errorf("the next transaction is %q, after the rewind of %s", next, d.errant)
 	}
 }
 
@@ -240,7 +257,7 @@ func (d divergedMySQL) testMissingPrivilege(t *testing.T) {
 
 // testCrashes kills the server after each change that a rewind makes.
 func (d divergedMySQL) testCrashes(t *testing.T) {
-	for _, point := range []string{"rows restored", "logs deleted", "GTIDs deleted", "finished"} {
+	for _, point := range []string{"rows restored", "logs deleted", "GTIDs deleted", "one GTID reserved", "finished", "GTID taken"} {
 		t.Log(point)
 		d.prepare(t, "")
 		want := d.executed()
@@ -256,6 +273,17 @@ func (d divergedMySQL) testCrashes(t *testing.T) {
 		switch point {
 		case "GTIDs deleted":
 			d.Exec(t, flavor.ResetBinlogSQL(d.version))
+		case "one GTID reserved":
+			must(t, d.session().(db.Rewinder).ResetBinlog(testContext(t), want.String(), d.errant))
+			first := slices.Collect(d.errant.MySQLTransactions())[0]
+			must(t, d.session().(db.GTIDReserver).ReserveGTIDs(testContext(t), gtid.MustParse(first)))
+		case "GTID taken":
+			must(t, d.session().(db.Rewinder).ResetBinlog(testContext(t), want.String(), d.errant))
+			d.run("DELETE FROM t")
+			if _, err := d.rewind(); !errors.As(err, new(RewindRefusedError)) {
+				t.Errorf("after a write, the resumed rewind returned %v, want a refusal", err)
+			}
+			continue
 		case "finished":
 			d.assertRewinds(want)
 		}
@@ -266,8 +294,9 @@ func (d divergedMySQL) testCrashes(t *testing.T) {
 			}
 		}
 		if d.StartProcess(t); point == "finished" {
-			d.assertState(d.rows, want)
+			d.assertState(d.rows, want.Union(d.errant))
 		} else {
+			must(t, d.session().SetSourceSemiSync(testContext(t), true, 1))
 			d.assertRewinds(want)
 		}
 	}

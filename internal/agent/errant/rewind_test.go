@@ -110,7 +110,7 @@ func (d *divergedServer) session() db.Session {
 	return s
 }
 
-func (d *divergedServer) rewind() (string, error) {
+func (d *divergedServer) rewind() (RewindResult, error) {
 	return d.r.startOrResume(testContext(d.t), d.session())
 }
 

@@ -8,8 +8,8 @@ import (
 )
 
 // whyGTIDsCannotBeReused refuses the rewind of a MySQL server's own transactions unless every other
-// server is known to lack them. MySQL assigns the lowest free number to a new transaction. A server
-// that still had the rewound transaction would silently skip the new one.
+// server is known to lack them. The rewind uses their GTIDs again for empty transactions, which would
+// hide that a server still has the rewound rows.
 func (w World) whyGTIDsCannotBeReused(n cluster.NodeName, remedy *cluster.Message, now cluster.Instant) *cluster.Message {
 	own := w.fact(n).Errant.FilterByServerUUID(w.fact(n).Server.UUID)
 	if own.IsZero() {

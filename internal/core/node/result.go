@@ -60,10 +60,11 @@ type VIPState struct {
 // RejoinState is the progress of a rejoin. The rejoin has ended if Finished is set.
 type RejoinState struct {
 	Finished         *cluster.RejoinResult
-	UnfinishedRewind string // describes a rewind that has started but not finished
-	RetryCause       string // the error of an attempt that will be repeated
-	RewindRefused    bool   // see cluster.ErrantSummary.RewindRefused
-	Rewound          bool   // all errant transactions were undone
+	UnfinishedRewind string   // describes a rewind that has started but not finished
+	RetryCause       string   // the error of an attempt that will be repeated
+	RewindRefused    bool     // see cluster.ErrantSummary.RewindRefused
+	Rewound          bool     // all errant transactions were undone
+	EmptyGTIDs       gtid.Set // the rewound GTIDs that the server keeps as empty transactions
 }
 
 // ApplyStepResult updates the node's state with the result of a step.
@@ -134,7 +135,7 @@ func (n *Node) ApplyStepResult(s reconcile.Step, r StepResult) {
 			n.RejoinResult, n.ErrantReport.RewindRefused = j.Finished, j.RewindRefused
 		}
 		if j.Rewound {
-			n.Divergence = n.Divergence.AfterRewind() // clear the errant GTID set now, because there may be no primary to compare with
+			n.Divergence = n.Divergence.AfterRewind(j.EmptyGTIDs) // clear the errant GTID set now, because there may be no primary to compare with
 			n.forgetEvidenceOfRewoundGTIDs()
 			n.Promise = nil // it may list the rewound transactions, so the node must vote again
 		}

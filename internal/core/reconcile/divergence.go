@@ -106,9 +106,9 @@ func (d DivergenceDetector) takeSnapshot(in Input) DivergenceDetector {
 }
 
 // AfterRewind returns the detector's state after all errant transactions were undone. Earlier
-// snapshots no longer apply.
-func (d DivergenceDetector) AfterRewind() DivergenceDetector {
-	return DivergenceDetector{incarnation: d.incarnation, local: localWrites{noOp: d.local.noOp}}
+// snapshots no longer apply. The server keeps emptyGTIDs as empty transactions, which the primary adopts.
+func (d DivergenceDetector) AfterRewind(emptyGTIDs gtid.Set) DivergenceDetector {
+	return DivergenceDetector{incarnation: d.incarnation, local: localWrites{noOp: d.local.noOp.Union(emptyGTIDs)}}
 }
 
 // HoldReason returns why a node with errant transactions must not replicate, or "" if it has no

@@ -35,6 +35,27 @@ func writeEmptyTransaction(ctx context.Context, l *sqlbase.Connection, id string
 	if sqlbase.IsOn(readOnly) {
 		return db.ErrReadOnly
 	}
+	return commitEmptyTransaction(ctx, l, id)
+}
+
+var _ db.GTIDReserver = (*session)(nil)
+
+// ReserveGTIDs implements db.GTIDReserver.
+func (s *session) ReserveGTIDs(ctx context.Context, gtids gtid.Set) error {
+	l, err := s.server.DialWithAgentAccount(ctx) // a failure must not leave gtid_next set in the shared session
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	for id := range gtids.MySQLTransactions() {
+		if err := commitEmptyTransaction(ctx, l, id); err != nil {
+			return fmt.Errorf("reserve the GTID %s: %w", id, err)
+		}
+	}
+	return l.Exec(ctx, "FLUSH LOCAL BINARY LOGS") // syncs the log regardless of sync_binlog
+}
+
+func commitEmptyTransaction(ctx context.Context, l *sqlbase.Connection, id string) error {
 	for _, statement := range []string{"SET gtid_next = " + sqlbase.Quote(id), "BEGIN", "COMMIT", "SET gtid_next = 'AUTOMATIC'"} {
 		if err := l.Exec(ctx, statement); err != nil {
 			return err

@@ -32,6 +32,7 @@ type ReportJob struct {
 	Flavor         string        // MariaDB or MySQL
 	Files          []string      // the server's binary logs, oldest first
 	ErrantGTIDs    gtid.Set      // the transactions to report
+	ServerUUID     string        // the server's server_uuid, if it is known
 
 	Cluster string
 	Node    cluster.NodeName // the node whose binary logs are read
@@ -147,6 +148,9 @@ func (j ReportJob) writeFiles(ctx context.Context, dir string) (Summary, error) 
 	}
 	if j.Flavor == flavor.MySQL {
 		c.summary.UndoInfo.Fingerprint = c.summary.UndoInfo.ReadFingerprint(files)
+		if !c.summary.ChangesNoData() && HasOwnTaggedGTIDs(j.ErrantGTIDs, j.ServerUUID) {
+			c.summary.setCannotUndoReason(TaggedGTIDsBlocker)
+		}
 		if c.summary.ChangesNoData() {
 			needed = nil // otherwise a daily FLUSH would keep one binary log per day for ever
 		}
