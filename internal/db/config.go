@@ -33,6 +33,9 @@ type Config struct {
 	// OtherServerUUIDs is optional. It returns the server_uuid of each node whose transactions are
 	// known to have a server_id that differs from this server's.
 	OtherServerUUIDs func() []string
+	// ReportedGTIDs is optional. It returns GTIDs that the server may no longer have, and beyond which
+	// SkipSequenceNumbers must continue.
+	ReportedGTIDs func() gtid.Set
 	// OnServerIDChange is optional. The driver calls it after changing the server_id. The change
 	// prevents the server from skipping the given transactions as its own.
 	OnServerIDChange func(id uint32, transactions gtid.Set)

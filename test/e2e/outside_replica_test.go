@@ -2,20 +2,26 @@ package e2e_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/baton-db/baton/internal/core/flavor"
+	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/test/lab"
 )
 
-// startOutsideReplica starts an asynchronous replica that follows the VIP until the test ends.
-func startOutsideReplica(t *testing.T, l *lab.Lab, primary string) *externalServer {
-	execOn(t, l, primary, createReplicationAccountSQL...)
+// startOutsideReplica starts an asynchronous replica that follows source until the test ends.
+func startOutsideReplica(t *testing.T, l *lab.Lab, source string) *externalServer {
+	execOn(t, l, currentPrimary(t, l), createReplicationAccountSQL...)
 	s := startExternalServer(t, l)
 	t.Cleanup(func() { _ = s.Signal(unix.SIGKILL) })
-	s.exec(t, changeSourceStatements(l.Flavor, "", l.WriterVIPs()[0].String())...)
+	s.exec(t, changeSourceStatements(l.Flavor, "", source)...)
 	return s
 }
 
@@ -30,4 +36,40 @@ func (s *externalServer) awaitValue(t *testing.T, query, want string) {
 		}
 		return fmt.Errorf("it returns %s", got)
 	}))
+}
+
+// TestRewind_ReusesNoGTIDOnMariaDB promotes a server whose rewound sequence numbers are far ahead of the
+// cluster's. An outside replica with those numbers would silently skip as many new transactions.
+func TestRewind_ReusesNoGTIDOnMariaDB(t *testing.T) {
+	t.Parallel()
+	l := startLab(t, lab.Options{Flavor: flavor.MariaDB})
+	waitSteady(t, l)
+	primary := currentPrimary(t, l)
+	node := replicaNames(l, primary)[0]
+	execOn(t, l, primary, "CREATE TABLE app.kept (id INT PRIMARY KEY)")
+	host, _, _ := strings.Cut(l.DirectAddress(node), ":")
+	outside := startOutsideReplica(t, l, host)
+	outside.awaitValue(t, "SELECT COUNT(*) FROM app.kept", "0")
+
+	// The rewound transactions contain a skip themselves, so one more skip would not be enough.
+	const rewound = gtid.SequenceGap + 1000
+	execOn(t, l, node, fmt.Sprintf("SET STATEMENT gtid_seq_no = %d FOR INSERT INTO app.kept VALUES (0)", rewound))
+	outside.awaitValue(t, "SELECT COUNT(*) FROM app.kept", "1")
+	outside.exec(t, "STOP SLAVE", "SET GLOBAL gtid_strict_mode = ON")
+	waitForLostReport(t, l, node, 1)
+	mustRunBaton(t, l, primary, "rejoin", node, "--rewind", "--yes")
+	waitSteady(t, l)
+	retryBatonUntilSuccess(t, l, node, "restart") // the new agent has only the report
+	retryBatonUntilSuccess(t, l, primary, "switchover", "--to", node)
+	waitSteady(t, l)
+	awaitValue(t, l, node, fmt.Sprintf("SELECT SUBSTRING_INDEX(@@gtid_binlog_pos, '-', -1) > %d", rewound), "1")
+
+	outside.exec(t, "START SLAVE")
+	waitForCondition(t, "the primary refuses the outside replica", func(context.Context) error {
+		log, err := os.ReadFile(filepath.Join(l.Dir, "outside", "mysqld.log"))
+		if err == nil && !strings.Contains(string(log), "is missing the GTID") {
+			return errors.New(string(log))
+		}
+		return err
+	})
 }

@@ -60,7 +60,7 @@ func testCrashedPrimaryIsRewound(t *testing.T, l *lab.Lab) {
 	mustRunBaton(t, l, old, "config", "set", "durability.alone=wait")
 	uuid, err := l.Servers.QueryValue(testContext(t), old, "SELECT @@server_uuid")
 	noError(t, err)
-	outside := startOutsideReplica(t, l, old)
+	outside := startOutsideReplica(t, l, l.WriterVIPs()[0].String())
 	c := startWaitingCommit(t, l, 1)
 	outside.awaitValue(t, c.countSQL(), "1")
 	outside.exec(t, "STOP REPLICA")

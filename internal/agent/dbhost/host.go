@@ -101,6 +101,7 @@ func (h *Host) initDatabaseServer() error {
 			_, facts := h.executor.ClusterState()
 			return cluster.OtherServerUUIDs(c.Node, facts)
 		},
+		ReportedGTIDs: func() gtid.Set { return h.ErrantData.ReportedGTIDs() },
 		OnServerIDChange: func(id uint32, transactions gtid.Set) {
 			h.opts.Log.Warn("the server may lack its own transactions; changed its server_id temporarily, so that it does not skip them",
 				"server_id", id, "transactions", transactions.String())
@@ -214,6 +215,7 @@ func (h *Host) initDatabaseServer() error {
 // RestoreNodeState passes what the previous agent saved about the server to n, before the main loop starts.
 func (h *Host) RestoreNodeState(n *node.Node) {
 	n.SetUnfinishedRewind(h.ErrantData.DescribeUnfinishedRewind())
+	n.SetReportedGTIDs(h.ErrantData.ReportedGTIDs())
 	n.SetIsolation(h.adoption.saved.Isolation)
 	h.Verifier.Publish(n)
 	n.SetUnfinishedReclone(h.Cloner.RecoverAtStartup())
@@ -222,6 +224,7 @@ func (h *Host) RestoreNodeState(n *node.Node) {
 
 // OnTick must run in every iteration of the main loop, before the steps start.
 func (h *Host) OnTick(ctx context.Context, n *node.Node, tick node.TickResult) {
+	n.SetReportedGTIDs(h.ErrantData.ReportedGTIDs())
 	h.commitDelay.OnTick(ctx, n, tick)
 	h.Verifier.OnTick(ctx, n, tick) // cancel its queries before a step can wait for them
 }

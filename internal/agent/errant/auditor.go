@@ -38,6 +38,7 @@ type auditor struct {
 	wake            chan struct{}
 	mu              sync.Mutex
 	latestNodeState nodeState
+	reportedGTIDs   gtid.Set
 	refusedRewind   gtid.Set // the transactions whose rewind has ended with ErrNeedsReclone
 
 	hasReportFailed bool   // the last attempt to write a report has failed; only run uses it
@@ -196,6 +197,7 @@ func (a *auditor) findOrCreateReport(ctx context.Context, now nodeState) Transac
 		a.hasReportFailed = err != nil
 	}
 	if found.err = err; err == nil {
+		a.addReportedGTIDs(found.Summary)
 		a.Log.Warn("this server has errant transactions; a report was written", "gtids", now.errant.String(),
 			"what", found.Summary.Headline(), "acknowledged", found.Summary.AckStatus(),
 			"rewind", found.Summary.UndoInfo.Blocker, "directory", found.Dir, "took", time.Since(begun))

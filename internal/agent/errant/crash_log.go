@@ -349,6 +349,7 @@ func (d *crashBinlogArchive) reportDroppedTransactions(ctx context.Context, s no
 	if err != nil {
 		return err
 	}
+	a.addReportedGTIDs(sum)
 	d.Log.Warn("crash recovery dropped transactions that the primary lacks; a report was written",
 		"gtids", job.ErrantGTIDs.String(), "what", sum.Headline(), "acknowledged", sum.AckStatus(), "directory", to)
 	if err := os.RemoveAll(dir); err != nil { // the report has its own copy of the binary logs

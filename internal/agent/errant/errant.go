@@ -55,6 +55,7 @@ type Manager struct {
 func Open(o Options) (*Manager, error) {
 	a := &auditor{Options: o, wake: make(chan struct{}, 1)}
 	a.fetchRowStates = a.requestRowStates
+	a.loadReportedGTIDs()
 	d := &crashBinlogArchive{Options: o, auditor: a, dir: filepath.Join(o.StateDir, "dead-log"),
 		wake: make(chan struct{}, 1), handledIncarnations: map[string]bool{}}
 	return &Manager{a, d, &rewinder{o, a}}, d.loadSavedLogs()

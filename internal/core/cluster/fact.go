@@ -135,7 +135,8 @@ type Fact struct {
 	// lost have reported to this node.
 	ErrantOnLostNodes map[NodeName]gtid.Set `json:"errant_on_lost,omitempty"`
 	// NoOpGTIDs are transactions that this MySQL server logged itself and that changed no data. They
-	// are not part of Errant, even if the primary lacks them.
+	// are not part of Errant, even if the primary lacks them. The set also has the GTIDs of discarded
+	// transactions, until the primary has committed empty transactions for them.
 	NoOpGTIDs gtid.Set `json:"no_op,omitzero"`
 	// ErrantReport summarizes the errant transactions once Baton has analyzed them.
 	ErrantReport ErrantSummary `json:"lost,omitzero"`

@@ -38,3 +38,22 @@ func (s Set) CountMissingFrom(other Set) uint64 {
 	}
 	return n
 }
+
+// HasSequenceBeyond reports whether s has a higher sequence number than other in a MariaDB domain.
+func (s Set) HasSequenceBeyond(other Set) bool {
+	for _, e := range s.entries {
+		if s.highestSequence(e.from.domain) > other.highestSequence(e.from.domain) {
+			return true
+		}
+	}
+	return false
+}
+
+// SkipSequence adds SequenceGap to next until it exceeds all numbers that s has in a MariaDB domain.
+func (s Set) SkipSequence(domain uint32, next uint64) uint64 {
+	highest := s.highestSequence(domain)
+	if highest < next {
+		return next
+	}
+	return max(next, next+((highest-next)/SequenceGap+1)*SequenceGap) // max ignores an overflow
+}

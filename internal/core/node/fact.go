@@ -62,6 +62,7 @@ func (n *Node) displayedGateMode() string {
 func (n *Node) buildFullFact(in reconcile.Input, wall time.Time) cluster.Fact {
 	f := n.LocalFact()
 	f.ServingEpoch = reconcile.ServingEpoch(in)
+	f.NoOpGTIDs = f.NoOpGTIDs.Union(reconcile.FindReusableGTIDs(in))
 	f.Server.WriteError, f.Server.WriteErrorReason = n.WriteError, n.WriteErrorReason
 	f.RefusedBySource = n.sourceRefusal.IsPersistent()
 	f.Server.UnfitReason, f.Server.FiltersUnknown = n.UnfitReason, n.FiltersUnknown

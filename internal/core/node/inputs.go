@@ -56,6 +56,9 @@ func (n *Node) SetErrantOnLostNodes(errant map[cluster.NodeName]gtid.Set) {
 	n.ErrantOnLostNodes = errant
 }
 
+// SetReportedGTIDs stores reconcile.Host.ReportedGTIDs.
+func (n *Node) SetReportedGTIDs(reported gtid.Set) { n.Host.ReportedGTIDs = reported }
+
 // SetUnfinishedRewind describes a rewind that has started but not finished; "" means none.
 func (n *Node) SetUnfinishedRewind(why string) { n.Host.UnfinishedRewind = why }
 

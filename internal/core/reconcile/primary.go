@@ -202,7 +202,7 @@ func planServingClients(in Input, plan *Plan) {
 		return
 	}
 	if srv.ReadOnly {
-		plan.addStep(LaneServer, Step{StepKind: StepSetWritable, Epoch: r.Epoch, On: mustSkipGTIDSequenceNumbers(in)})
+		plan.addStep(LaneServer, Step{StepKind: StepSetWritable, Epoch: r.Epoch, On: mustSkipGTIDSequenceNumbers(in) || couldReuseSequenceNumbers(in)})
 		return
 	}
 	planVIPBinding(in, plan)

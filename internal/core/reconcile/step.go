@@ -199,6 +199,9 @@ type Host struct {
 	// UnfinishedRewind describes a rewind (an undo of errant transactions) that has started but not
 	// finished. Otherwise it is empty.
 	UnfinishedRewind string
+	// ReportedGTIDs are the transactions in this node's reports on errant transactions. A consumer of the
+	// binary log may have them, even if the server no longer does.
+	ReportedGTIDs gtid.Set
 	// DiskUnfit explains why no server may be started on the data disk. It is empty if the disk is
 	// usable.
 	DiskUnfit string

@@ -41,6 +41,9 @@ func (s *session) SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch,
 		}
 		domain := sqlbase.ParseNumber(got[0]["domain"])
 		to := gtidSkipTransaction{domainGTID{domain, 0, newestGTIDByDomain(got[0]["state"], got[0]["pos"])[domain].seq + gtid.SequenceGap}, epoch, node}
+		if reported := s.server.ReportedGTIDs; reported != nil {
+			to.target.seq = reported().SkipSequence(uint32(domain), to.target.seq)
+		}
 		if sqlbase.IsOn(got[0]["waits"]) {
 			epochMarkerRefusal, err = s.skipGTIDsWithoutAckWait(ctx, to)
 			return err
