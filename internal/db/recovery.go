@@ -12,6 +12,8 @@ import (
 type TransactionInspector interface {
 	// BinaryLogs returns the paths of the server's binary logs, oldest first.
 	BinaryLogs(ctx context.Context) ([]string, error)
+	// ListBinlogStreams lists the connections that read the binary log. It does not delay Observe.
+	ListBinlogStreams(ctx context.Context) ([]BinlogStream, error)
 	// ErrorLog returns the path of the server's error log, or "" if the log is not a file.
 	ErrorLog(ctx context.Context) (string, error)
 	// DescribeTable returns the current definition of a table. If the table does not exist, the

@@ -38,6 +38,24 @@ func (s *externalServer) awaitValue(t *testing.T, query, want string) {
 	}))
 }
 
+// awaitRecordedBy waits until the agent of the server's source has seen the server.
+func (s *externalServer) awaitRecordedBy(t *testing.T, l *lab.Lab, node string) {
+	waitForCondition(t, node+" has recorded "+s.host, func(context.Context) error {
+		if found, _ := filepath.Glob(filepath.Join(l.Dir, node, "state", "*", "state", "binlog-consumers.json")); len(found) == 0 {
+			return os.ErrNotExist
+		}
+		return nil
+	})
+}
+
+func (s *externalServer) requireNamedInReport(t *testing.T, l *lab.Lab, node string) {
+	t.Helper()
+	out := mustRunBaton(t, l, node, "lost", "-o", "json")
+	if named := strings.Count(out, "outside@"+s.host); named == 0 || named != strings.Count(out, "the outside consumer") {
+		t.Errorf("want the external server as the only consumer, got\n%s", out)
+	}
+}
+
 // TestRewind_ReusesNoGTIDOnMariaDB promotes a server whose rewound sequence numbers are far ahead of the
 // cluster's. An outside replica with those numbers would silently skip as many new transactions.
 func TestRewind_ReusesNoGTIDOnMariaDB(t *testing.T) {
@@ -50,6 +68,7 @@ func TestRewind_ReusesNoGTIDOnMariaDB(t *testing.T) {
 	host, _, _ := strings.Cut(l.DirectAddress(node), ":")
 	outside := startOutsideReplica(t, l, host)
 	outside.awaitValue(t, "SELECT COUNT(*) FROM app.kept", "0")
+	outside.awaitRecordedBy(t, l, node)
 
 	// The rewound transactions contain a skip themselves, so one more skip would not be enough.
 	const rewound = gtid.SequenceGap + 1000
@@ -57,6 +76,7 @@ func TestRewind_ReusesNoGTIDOnMariaDB(t *testing.T) {
 	outside.awaitValue(t, "SELECT COUNT(*) FROM app.kept", "1")
 	outside.exec(t, "STOP SLAVE", "SET GLOBAL gtid_strict_mode = ON")
 	waitForLostReport(t, l, node, 1)
+	outside.requireNamedInReport(t, l, node)
 	mustRunBaton(t, l, primary, "rejoin", node, "--rewind", "--yes")
 	waitSteady(t, l)
 	retryBatonUntilSuccess(t, l, node, "restart") // the new agent has only the report

@@ -61,6 +61,7 @@ func testCrashedPrimaryIsRewound(t *testing.T, l *lab.Lab) {
 	uuid, err := l.Servers.QueryValue(testContext(t), old, "SELECT @@server_uuid")
 	noError(t, err)
 	outside := startOutsideReplica(t, l, l.WriterVIPs()[0].String())
+	outside.awaitRecordedBy(t, l, old)
 	c := startWaitingCommit(t, l, 1)
 	outside.awaitValue(t, c.countSQL(), "1")
 	outside.exec(t, "STOP REPLICA")
@@ -68,6 +69,7 @@ func testCrashedPrimaryIsRewound(t *testing.T, l *lab.Lab) {
 	noError(t, outside.db.QueryRow("SELECT @@global.gtid_executed").Scan(&received))
 	c.failOver("power")
 	c.requireUnacknowledged()
+	outside.requireNamedInReport(t, l, old)
 	awaitValue(t, l, c.primary, fmt.Sprintf("SELECT GTID_SUBSET('%s', @@global.gtid_executed)", received), "1")
 	outside.exec(t, "DELETE FROM app.orders")           // the operator removes the rewound row
 	awaitValue(t, l, old, "SELECT @@server_uuid", uuid) // a reclone would change it

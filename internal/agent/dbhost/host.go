@@ -244,6 +244,7 @@ func (h *Host) Start(ctx context.Context, start func(func())) {
 	start(func() { h.channel.watchCertificate(ctx) })
 	start(func() { h.channel.watchSettingsDrift(ctx) })
 	start(func() { h.ErrantData.Run(ctx, h.observeOnly) })
+	start(func() { h.watchBinlogConsumers(ctx) })
 	start(func() { h.steps.gtidHistory.Run(ctx) })
 	start(func() { h.monitorProgress(ctx) })
 	start(func() { h.Verifier.Run(ctx) })

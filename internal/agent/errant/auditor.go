@@ -193,6 +193,7 @@ func (a *auditor) findOrCreateReport(ctx context.Context, now nodeState) Transac
 		// The server may have failed during the audit, and a report is final. But an incomplete report is
 		// better than none if the error persists.
 		job.RequiresTables = !a.hasReportFailed
+		job.Notes = append(job.Notes, a.describeConsumers()...)
 		found.Summary, err = txreport.WriteReport(ctx, job, found.Dir)
 		a.hasReportFailed = err != nil
 	}

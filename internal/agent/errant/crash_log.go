@@ -344,6 +344,7 @@ func (d *crashBinlogArchive) reportDroppedTransactions(ctx context.Context, s no
 		commits.After = logged.Complete.FilterByServer(s.server.ID, s.server.UUID)
 	}
 	job.AckStatusOf, job.AckReason = s.ackClassifier(loss.Errant{Transactions: logged.Complete, Commits: commits, RolledBack: true})
+	job.Notes = append(job.Notes, a.describeConsumers()...)
 	to := nextAuditDir(a.AuditDir, epoch)
 	sum, err := txreport.WriteReport(ctx, job, to)
 	if err != nil {

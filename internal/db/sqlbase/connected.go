@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/db"
 )
 
 // readConnectedReplicas adds the replicas that have registered with the server to f, if at least
@@ -57,4 +58,22 @@ func listReplicas(ctx context.Context, l *Connection, statement string) (replica
 		}
 	})
 	return replicas, err
+}
+
+// ListBinlogStreams implements db.TransactionInspector.
+func (s *Server) ListBinlogStreams(ctx context.Context) (streams []db.BinlogStream, err error) {
+	err = s.ReadProbeConn.Use(ctx, func(l *Connection) error {
+		streams, err = listBinlogStreams(ctx, l)
+		return err
+	})
+	return streams, err
+}
+
+func listBinlogStreams(ctx context.Context, l *Connection) (streams []db.BinlogStream, err error) {
+	rows, err := l.Query(ctx, `SELECT id AS id, user AS user, host AS host, state AS state FROM information_schema.processlist
+		WHERE command LIKE 'Binlog Dump%' ORDER BY id`)
+	for _, row := range rows {
+		streams = append(streams, db.BinlogStream{Thread: ParseNumber(row["id"]), User: row["user"], Peer: row["host"], State: row["state"]})
+	}
+	return streams, err
 }

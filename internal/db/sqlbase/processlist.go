@@ -144,15 +144,9 @@ func ListSessionsInState(ctx context.Context, l *Connection, states ...string) (
 // and the registered replicas with Dialect.ListReplicasSQL.
 func (s *Server) ListReplicas(ctx context.Context) (db.ConnectedReplicas, error) {
 	var found db.ConnectedReplicas
-	err := s.ObserveConn.Use(ctx, func(l *Connection) error {
-		streams, err := l.Query(ctx, `SELECT id AS id, user AS user, host AS host, state AS state FROM information_schema.processlist
-			WHERE command LIKE 'Binlog Dump%' ORDER BY id`)
-		if err != nil {
+	err := s.ObserveConn.Use(ctx, func(l *Connection) (err error) {
+		if found.Streams, err = listBinlogStreams(ctx, l); err != nil {
 			return err
-		}
-		for _, row := range streams {
-			found.Streams = append(found.Streams, db.BinlogStream{Thread: ParseNumber(row["id"]), User: row["user"],
-				Peer: row["host"], State: row["state"]})
 		}
 		registered, err := l.Query(ctx, l.TranslateForServerVersion(s.dialect.ListReplicasSQL))
 		for _, row := range registered {
