@@ -71,13 +71,26 @@ func printLostTransactionReports(b *strings.Builder, all []api.LostReport) {
 		if l.RewindBlocker != "" {
 			rewind = "no: " + l.RewindBlocker
 		}
-		changed := "?"
-		if l.Comparison != nil {
-			changed = fmt.Sprintf("%d rows (at %s)", l.Comparison.Changed, timeline.FormatTimestamp(l.Comparison.At))
-		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", l.Name, timeline.FormatTimestamp(l.At), DashIfEmpty(string(l.Primary)),
-			l.Headline, l.Acknowledged, changed, StripControlChars(rewind), StripControlChars(l.Directory))
+			l.Headline, l.Acknowledged, formatChangedRows(l), StripControlChars(rewind), StripControlChars(l.Directory))
 	}
 
 	w.Flush()
+}
+
+// formatChangedRows says how many rows of a report have changed on the primary, and what was not
+// compared.
+func formatChangedRows(l api.LostReport) string {
+	c := l.Comparison
+	if c == nil || c.Unchanged+c.Same+c.Changed == 0 {
+		return "not compared"
+	}
+	text := fmt.Sprintf("%d rows", c.Changed)
+	if c.NotCompared > 0 {
+		text = fmt.Sprintf("%d of %d rows, %d more not compared", c.Changed, c.Unchanged+c.Same+c.Changed, c.NotCompared)
+	}
+	if l.Statements > 0 {
+		text += ", statements not compared"
+	}
+	return fmt.Sprintf("%s (at %s)", text, timeline.FormatTimestamp(c.At))
 }

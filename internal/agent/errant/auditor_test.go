@@ -112,7 +112,7 @@ func TestRowComparison_RequestsRowsInBatches(t *testing.T) {
 		s.NotCompared != 1 || len(s.Conflicts) != 1 {
 		t.Errorf("%d requests, %+v, %v", requests, s, err)
 	}
-	if got := s.String(); got != "1 of 120 rows have been changed on db2 since" {
+	if got := s.String(); got != "1 rows could not be compared, and 1 of the other 119 have been changed on db2 since" {
 		t.Error(got)
 	}
 	emptyResponse := func(context.Context, cluster.NodeName, rowStatesRequest) (a rowStatesResponse, err error) {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -28,8 +27,9 @@ type RowComparison struct {
 	Unchanged int `json:"unchanged"` // rows that still have the old values on the primary
 	Same      int `json:"same"`      // rows that have the new values: the primary made the same change
 	Changed   int `json:"changed"`   // conflicts: rows that have neither the old nor the new values
-	// NotCompared counts the rows that are too large to request, or whose table is missing or
-	// different on the primary. The field Why gives the reason if no rows could be compared at all.
+	// NotCompared counts the rows that have no key, are incomplete in the log or exceed a limit, or
+	// whose table is missing or different on the primary. The field Why gives the reason if no rows
+	// could be compared at all.
 	NotCompared int    `json:"not_compared,omitempty"`
 	Why         string `json:"why,omitempty"`
 	// Conflicts lists the changed rows, up to maxListedConflicts.
@@ -55,12 +55,15 @@ const (
 )
 
 func (s RowComparison) String() string {
-	switch {
+	switch compared := s.Unchanged + s.Same + s.Changed; {
 	case s.Why != "":
 		return "not compared with the primary: " + s.Why
+	case compared == 0:
+		return fmt.Sprintf("no rows were compared, so it is unknown what has changed on %s since", s.Primary)
+	case s.Changed > 0 && s.NotCompared > 0:
+		return fmt.Sprintf("%d rows could not be compared, and %d of the other %d have been changed on %s since", s.NotCompared, s.Changed, compared, s.Primary)
 	case s.Changed > 0:
-		all := s.Unchanged + s.Same + s.Changed + s.NotCompared
-		return fmt.Sprintf("%d of %d rows have been changed on %s since", s.Changed, all, s.Primary)
+		return fmt.Sprintf("%d of %d rows have been changed on %s since", s.Changed, compared, s.Primary)
 	case s.NotCompared > 0:
 		return fmt.Sprintf("%d rows could not be compared with those of %s, the others have not been changed since",
 			s.NotCompared, s.Primary)
@@ -138,15 +141,19 @@ func (a *auditor) CompareRowsWithPrimary(ctx context.Context, primary cluster.No
 
 	job := txreport.ReportJob{DecoderProgram: a.BinlogProgram, Container: a.Container, Flavor: a.Flavor, Files: logs, ErrantGTIDs: report.Summary.Errant,
 		Node: report.Summary.Node, Primary: primary, DescribeTable: a.describeTable, StartCommand: startLowPriorityProcess}
-	rows, _, err := job.ChangedRows(ctx, maxComparedRows)
+	found, err := job.ChangedRows(ctx, maxComparedRows)
 	switch {
 	case ctx.Err() != nil:
 		return s, ctx.Err()
 	case err != nil:
 		s.Why = err.Error() // a retry would fail in the same way
+	case found.Changes < report.Summary.Rows:
+		s.Why = "the binary logs in the report's directory are incomplete"
+	case len(found.Rows) == 0 && found.Skipped > 0:
+		s.Why = found.SkipReason
 	default:
-		rows = slices.DeleteFunc(rows, func(r txreport.ChangedRow) bool { return r.Database == db.Schema }) // skip Baton's own schema
-		if err := s.compareInBatches(ctx, rows, a.fetchRowStates); err != nil {
+		s.NotCompared = found.Skipped
+		if err := s.compareInBatches(ctx, found.Rows, a.fetchRowStates); err != nil {
 			return s, err
 		}
 	}
@@ -210,6 +217,9 @@ func (s *RowComparison) compareInBatches(ctx context.Context, rows []txreport.Ch
 // is none.
 func (a TransactionReport) LastComparison() (s RowComparison, err error) {
 	err = atomicfile.ReadJSON(filepath.Join(a.Dir, comparisonFile), &s)
+	if s.Why != "" {
+		s.NotCompared = a.Summary.Rows
+	}
 	return s, err
 }
 

@@ -1,6 +1,7 @@
 package txreport
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -43,29 +44,60 @@ var ErrTooManyRows = errors.New("too many rows")
 // ErrNoPrimaryKey means that a table has no primary key that could identify a changed row.
 var ErrNoPrimaryKey = errors.New("no primary key")
 
-// ChangedRows reads the logs again and returns the changed rows in the order of their first change,
-// including rows in Baton's schema. It fails if there are more than maxRows rows. cannotUndoReason
-// explains why the changes cannot be undone with the current table definitions, or is empty if they
-// can.
-func (j ReportJob) ChangedRows(ctx context.Context, maxRows int) (rows []ChangedRow, cannotUndoReason string, err error) {
-	plan, err := j.readChanges(ctx, maxRows)
-	return plan.Rows, plan.Blocker, err
+// ComparableRows contains the rows outside Baton's schema that can be compared with another server.
+type ComparableRows struct {
+	Rows []ChangedRow // in the order of their first change
+	// Skipped counts the row changes that Rows does not cover. SkipReason explains the first one.
+	Skipped    int
+	SkipReason string
+	Changes    int // all row changes that were read, as in Summary.Rows
 }
 
-func (j ReportJob) readChanges(ctx context.Context, maxRows int) (UndoPlan, error) {
+// ChangedRows reads the logs again and returns up to maxRows changed rows.
+func (j ReportJob) ChangedRows(ctx context.Context, maxRows int) (ComparableRows, error) {
+	r := &comparableRowTracker{rowTracker: newRowTracker(maxRows)}
+	c, err := j.readChanges(ctx, r)
+	return ComparableRows{Rows: r.rows, Skipped: r.skipped, SkipReason: r.skipReason, Changes: c.summary.Rows}, err
+}
+
+// readChanges passes the errant transactions to sink. It returns the collector even after an error.
+func (j ReportJob) readChanges(ctx context.Context, sink transactionSink) (*transactionCollector, error) {
+	c := &transactionCollector{job: j, sink: sink, summary: newSummary(j), tableCache: map[string]*namedTable{}}
 	files, _, err := j.filesWithErrantGTIDs(ctx)
 	if err != nil {
-		return UndoPlan{}, err
+		return c, err
 	}
-	r := &rowTracker{maxRows: maxRows, indexByKey: map[string]int{}}
-	c := &transactionCollector{job: j, sink: r, summary: newSummary(j), tableCache: map[string]*namedTable{}}
 	for _, f := range files {
 		if err := c.readFile(ctx, f); err != nil {
-			return UndoPlan{UndoInfo: c.summary.UndoInfo}, fmt.Errorf("list the changed rows: %w", err)
+			return c, fmt.Errorf("list the changed rows: %w", err)
 		}
 	}
 	c.finishSummary()
-	return UndoPlan{UndoInfo: c.summary.UndoInfo, Rows: r.rows, Later: c.later.gtids}, nil
+	return c, nil
+}
+
+// comparableRowTracker is a rowTracker that counts the rows that it cannot track, and continues.
+type comparableRowTracker struct {
+	*rowTracker
+	skipped    int
+	skipReason string
+}
+
+func (b *comparableRowTracker) addRow(t *transaction, tbl *namedTable, r rowChange) error {
+	if r.database == batonSchema {
+		return nil
+	}
+	if !r.truncated && r.op != Insert && !tbl.hasFullImages(r) {
+		b.skip(fmt.Sprintf("the row images of %s.%s are not full (binlog_row_image)", r.database, r.table))
+	} else if err := b.rowTracker.addRow(t, tbl, r); err != nil {
+		b.skip(err.Error())
+	}
+	return nil
+}
+
+func (b *comparableRowTracker) skip(reason string) {
+	b.skipped++
+	b.skipReason = cmp.Or(b.skipReason, reason)
 }
 
 // rowTracker is a transactionSink that keeps the first and last image of each row.
@@ -73,6 +105,10 @@ type rowTracker struct {
 	maxRows    int
 	rows       []ChangedRow
 	indexByKey map[string]int // index into rows, by table and primary key
+}
+
+func newRowTracker(maxRows int) *rowTracker {
+	return &rowTracker{maxRows: maxRows, indexByKey: map[string]int{}}
 }
 
 func (b *rowTracker) beginTransaction(*transaction) error              { return nil }

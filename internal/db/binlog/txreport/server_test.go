@@ -350,7 +350,8 @@ func testReplayStopsAtChangedRow(t *testing.T, p serverPair) {
 func testRowStates(t *testing.T, p serverPair) {
 	lost, primary, before := p.diverged, p.primary, p.resetTables(t)
 	lost.mustRun(t, errantChangesSQL(p.flavor))
-	rows, _, err := lost.jobSince(t, before).ChangedRows(t.Context(), 100)
+	found, err := lost.jobSince(t, before).ChangedRows(t.Context(), 100)
+	rows := found.Rows
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -377,8 +378,16 @@ func testRowStates(t *testing.T, p serverPair) {
 	if state, err := rows[0].QueryCurrentState(lost.queryRowState); err != nil || state != RowModified {
 		t.Errorf("row with a changed letter case: got %s, %v", state, err)
 	}
-	if _, _, err := lost.jobSince(t, before).ChangedRows(t.Context(), 3); err == nil {
-		t.Error("want an error when the row limit is exceeded")
+	if found, err := lost.jobSince(t, before).ChangedRows(t.Context(), 3); err != nil || len(found.Rows) != 3 || found.Skipped < 3 {
+		t.Errorf("with a limit of 3 rows: %d rows, %d skipped, %v", len(found.Rows), found.Skipped, err)
+	}
+
+	before = p.resetTables(t)
+	lost.mustRun(t, `USE app; CREATE TABLE keyless (v INT); INSERT INTO keyless VALUES (1); SET binlog_row_image = MINIMAL;
+		UPDATE plain SET v = 'x' WHERE id = 1; DELETE FROM plain WHERE id = 2; SET binlog_row_image = FULL; DELETE FROM plain WHERE id = 3`)
+	found, err = lost.jobSince(t, before).ChangedRows(t.Context(), 100)
+	if err != nil || len(found.Rows) != 1 || found.Skipped != 3 || !strings.Contains(found.SkipReason, "no primary key") {
+		t.Errorf("want 1 row after 3 that cannot be compared; got %+v, %v", found, err)
 	}
 }
 
@@ -438,7 +447,7 @@ func runAndUndo(t *testing.T, p serverPair, script string) Summary {
 	if sum.UndoInfo.Blocker != "" || !sum.UndoInfo.State.Equal(gtid.MustParse(state)) {
 		t.Fatalf("%+v, want the state %s", sum.UndoInfo, state)
 	}
-	rows, _, err := j.ChangedRows(t.Context(), 100)
+	found, err := j.ChangedRows(t.Context(), 100)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -455,7 +464,7 @@ func runAndUndo(t *testing.T, p serverPair, script string) Summary {
 	if got := lost.checksums(t); got != was {
 		t.Errorf("checksums after the undo are %s, want %s", got, was)
 	}
-	for _, r := range rows {
+	for _, r := range found.Rows {
 		if state, err := r.QueryCurrentState(lost.queryRowState); err != nil || state != RowMatchesBefore && state != RowMatchesBoth {
 			t.Errorf("%s where %s is %s, %v", r.Table, r.Key, state, err)
 		}

@@ -77,6 +77,11 @@ func (t *namedTable) isFullImage(image []ColumnValue) bool {
 	return true
 }
 
+// hasFullImages reports whether all images of a row change are full.
+func (t *namedTable) hasFullImages(r rowChange) bool {
+	return (r.op == Insert || t.isFullImage(r.before)) && (r.op == Delete || t.isFullImage(r.after))
+}
+
 // whyCannotUndo explains why a row change cannot be undone: reversing it would not restore the
 // earlier state, or the result could not be verified. It returns "" if the change can be undone,
 // and also if the table no longer exists.

@@ -20,7 +20,12 @@ type UndoPlan struct {
 // PlanUndo returns the rows that a rewind would change, or the reason why a rewind is not possible.
 // The report and the rewind both call PlanUndo, so they cannot disagree.
 func (j ReportJob) PlanUndo(ctx context.Context) (UndoPlan, error) {
-	plan, err := j.readChanges(ctx, j.MaxUndoRows)
+	r := newRowTracker(j.MaxUndoRows)
+	c, err := j.readChanges(ctx, r)
+	plan := UndoPlan{UndoInfo: c.summary.UndoInfo}
+	if err == nil {
+		plan.Rows, plan.Later = r.rows, c.later.gtids
+	}
 	switch {
 	case plan.Blocker != "":
 	case errors.Is(err, ErrTooManyRows), errors.Is(err, ErrNoPrimaryKey), errors.Is(err, errPartialRow):
