@@ -24,7 +24,6 @@ type mysqlRewindCase struct {
 	name, since         string // since is the first server version with the feature
 	tables, lost, later string // later runs after the report, and is not errant
 	refused             string // empty if the rewind succeeds
-	refusedOn57         string
 	changesNoData       bool
 }
 
@@ -45,9 +44,9 @@ var mysqlRewindCases = []mysqlRewindCase{
 	{name: "several logs", lost: mixedChanges},
 	{name: "every type", tables: everyType, lost: "UPDATE e SET t = 5; DELETE FROM e WHERE id = 1"},
 	{name: "every type deleted", tables: everyType, lost: "DELETE FROM e"},
-	{name: "change that the decoder rounds away", tables: "CREATE TABLE f (id INT PRIMARY KEY, f FLOAT); INSERT INTO f VALUES (1, 1.000001)", lost: "UPDATE f SET f = 1.000002"},
+	{name: "small change of a FLOAT", tables: "CREATE TABLE f (id INT PRIMARY KEY, f FLOAT); INSERT INTO f VALUES (1, 1.000001)", lost: "UPDATE f SET f = 1.000002"},
 	{name: "statement with many events", lost: "INSERT INTO t SELECT CONCAT(a.id, b.id, c.id, d.id, e.id), REPEAT('x', 50) FROM t a, t b, t c, t d, t e; UPDATE t SET id = id + 1 ORDER BY id DESC"},
-	{name: "JSON", tables: jsonTable, lost: "UPDATE j SET j = JSON_SET(j, '$.n', 2)", refusedOn57: "cannot decode its JSON"},
+	{name: "JSON", tables: jsonTable, lost: "UPDATE j SET j = JSON_SET(j, '$.n', 2)"},
 	{name: "compressed transactions", since: "8.0.20", lost: "SET binlog_transaction_compression = ON; " + mixedChanges},
 	{name: "logged original statements", lost: "SET binlog_rows_query_log_events = ON; " + mixedChanges},
 	{name: "tagged GTIDs", since: "8.3", lost: "DELETE FROM t WHERE id = 1; SET gtid_next = 'AUTOMATIC:replica_fix'; " + mixedChanges, refused: "tagged GTIDs"},
@@ -59,7 +58,10 @@ var mysqlRewindCases = []mysqlRewindCase{
 	{name: "generated columns", tables: "ALTER TABLE t ADD a INT AS (id + 1) VIRTUAL, ADD b INT AS (id + 2) STORED, ADD KEY (a)", lost: "UPDATE t SET id = 9 WHERE id = 1; DELETE FROM t WHERE id = 2"},
 	{name: "functional index", since: "8.0.18", tables: "ALTER TABLE t ADD KEY ((id * 2))", lost: mixedChanges},
 	{name: "invisible primary key", since: "8.0.30", tables: "SET sql_generate_invisible_primary_key = ON; CREATE TABLE k (v INT); INSERT INTO k VALUES (1), (1)", lost: "DELETE FROM k LIMIT 1"},
-	{name: "vector", since: "9.0", tables: "CREATE TABLE x (id INT PRIMARY KEY, v VECTOR(2)); INSERT INTO x VALUES (1, TO_VECTOR('[1.5,2]'))", lost: "DELETE FROM x", refused: "VECTOR"},
+	{name: "vector", since: "9.0", tables: "CREATE TABLE x (id INT PRIMARY KEY, v VECTOR(2)); INSERT INTO x VALUES (1, TO_VECTOR('[1.5,2]'))", lost: "DELETE FROM x"},
+	{name: "spatial value", tables: "ALTER TABLE t ADD p POINT", lost: "UPDATE t SET p = POINT(1, 2)"},
+	{name: "letter case of a key", tables: "CREATE TABLE k (name VARCHAR(9) PRIMARY KEY); INSERT INTO k VALUES ('mysql')", lost: "UPDATE k SET name = 'MySQL'"},
+	{name: "zero dates", tables: "ALTER TABLE t ADD y YEAR, ADD d DATE, ADD ts TIMESTAMP NULL", lost: "SET sql_mode = ''; UPDATE t SET y = 0, d = 0, ts = 0"},
 	{name: "foreign key without a cascade", tables: childTable, lost: "UPDATE `kü-che` SET v = 2; INSERT INTO `kü-che` VALUES (2, 2); UPDATE c SET p = 2"},
 	{name: "later write probe", lost: mixedChanges, later: "SET @a = 1 /*!80020 , binlog_transaction_compression = ON */; " + replicated + "INSERT INTO baton.later VALUES (1)"},
 	{name: "no data changed", lost: "flush privileges; /* tool */ ANALYZE\nTABLE t; OPTIMIZE TABLE t", later: replicated + "CREATE DATABASE kept", changesNoData: true},
@@ -70,7 +72,6 @@ var mysqlRewindCases = []mysqlRewindCase{
 	{name: "NOBLOB", tables: everyType, lost: "SET binlog_row_image = NOBLOB; DELETE FROM e", refused: "binlog_row_image"},
 	{name: "cascading delete", tables: childTable, lost: "DELETE FROM `kü-che`", refused: "app.c (ON DELETE CASCADE)"},
 	{name: "cascading update", tables: childTable, lost: "UPDATE `kü-che` SET id = 2", refused: "app.c (ON UPDATE SET NULL)"},
-	{name: "spatial value", tables: "ALTER TABLE t ADD p POINT", lost: "UPDATE t SET p = POINT(1, 2)", refused: "spatial"},
 	{name: "DDL", lost: "TRUNCATE t", refused: "logged as a statement"},
 	{name: "XA", lost: "XA START 'x'; DELETE FROM t; XA END 'x'; XA PREPARE 'x'; XA COMMIT 'x'", refused: "XA START"},
 	{name: "MyISAM", tables: "ALTER TABLE t ENGINE = MyISAM", lost: "DELETE FROM t WHERE id = 1", refused: "MyISAM"},
@@ -191,9 +192,6 @@ func TestRewindOnMySQL_RestoresEverythingOrChangesNothing(t *testing.T) {
 	for _, tt := range mysqlRewindCases {
 		if tt.since != "" && !flavor.IsVersionAtLeast(d.version, tt.since) {
 			continue
-		}
-		if flavor.IsMySQL57(d.version) {
-			tt.refused += tt.refusedOn57
 		}
 		t.Run(tt.name, func(t *testing.T) {
 			d.prepare(t, tt.tables)

@@ -74,9 +74,11 @@ func TestRewind_RestoresImplicitlyChangedRowsOrChangesNothing(t *testing.T) {
 
 		"FLOAT primary key": {
 			tables: []string{"CREATE TABLE app.f (id FLOAT PRIMARY KEY) ENGINE=InnoDB"},
-			lost:   []string{"INSERT INTO app.f VALUES (1.1)"}, refused: "primary key has the type FLOAT"},
-
-		"change that the decoder rounds away": {
+			lost:   []string{"INSERT INTO app.f VALUES (1.1)"}},
+		"UUID primary key and trailing zero bytes": {
+			tables: []string{"CREATE TABLE app.u (id UUID PRIMARY KEY, ip INET6, y YEAR) ENGINE=InnoDB"},
+			lost:   []string{"INSERT INTO app.u VALUES ('123e4567-e89b-12d3-a456-426655440000', '2001:db8::', 0)"}},
+		"small change of a FLOAT": {
 			tables: []string{"CREATE TABLE app.f (id INT PRIMARY KEY, f FLOAT) ENGINE=InnoDB", "INSERT INTO app.f VALUES (1, 1.000001)"},
 			lost:   []string{"UPDATE app.f SET f = 1.000002"}},
 		"parent update that keeps the key": {

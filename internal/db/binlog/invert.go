@@ -80,7 +80,7 @@ func (t *TableMap) splitFullImages(c *eventCursor, layout rowLayout) (parts [][]
 		t.readRowImage(c, present, image)
 	}
 	if c.truncated || (len(parts)-1)%layout.imagesPerRow != 0 {
-		return nil, errors.New("a row event is incomplete")
+		return nil, errIncompleteRowEvent
 	}
 	return parts, nil
 }

@@ -1,6 +1,9 @@
 package binlog
 
-import "math/bits"
+import (
+	"math/bits"
+	"slices"
+)
 
 // rowLayout is the structure of a row event.
 type rowLayout struct {
@@ -18,7 +21,7 @@ var rowEventLayouts = map[EventType]rowLayout{
 // HasUndecodableRows reports whether an event contains rows that this package cannot decode:
 // MySQL's partial JSON updates and compressed transactions, and MariaDB's compressed row events.
 func (k EventType) HasUndecodableRows() bool {
-	return k == 39 || k == TransactionPayload || k >= 166 && k <= 171
+	return k == partialUpdateRows || k == TransactionPayload || k >= 166 && k <= 171
 }
 
 // HasDecodableRows reports whether TableMap.ScanRows can read an event of this type.
@@ -29,9 +32,11 @@ func (k EventType) InsertsRows() bool { return k == 23 || k == 30 }
 
 // TableMap contains the table name and the columns from a table map event.
 type TableMap struct {
-	Name      string // schema.table
-	TypeCodes []byte
-	columns   []columnSize // nil if a column type is unknown
+	Name          string // schema.table
+	Schema, Table string
+	TypeCodes     []byte
+	metadata      [][]byte     // the type parameters of each column
+	columns       []columnSize // nil if a column type is unknown
 }
 
 const tableIDLength = 6
@@ -49,17 +54,20 @@ func ParseTableMap(body []byte) *TableMap {
 	c.readBytes(tableIDLength + 2) // skip the table ID and the event's flags
 	schema := string(c.readBytes(int(c.readUint(1))))
 	c.readBytes(1)
-	t := &TableMap{Name: schema + "." + string(c.readBytes(int(c.readUint(1))))}
+	table := string(c.readBytes(int(c.readUint(1))))
+	t := &TableMap{Name: schema + "." + table, Schema: schema, Table: table}
 	c.readBytes(1)
 	t.TypeCodes = append(t.TypeCodes, c.readBytes(c.readPackedInt())...)
-	meta := eventCursor{unread: c.readBytes(c.readPackedInt())}
+	meta := eventCursor{unread: slices.Clone(c.readBytes(c.readPackedInt()))}
 	for _, kind := range t.TypeCodes {
+		start := meta.unread
 		col, known := readColumnSize(kind, &meta)
 		if !known || meta.truncated {
 			t.columns = nil
 			break
 		}
 		t.columns = append(t.columns, col)
+		t.metadata = append(t.metadata, start[:len(start)-len(meta.unread)])
 	}
 	return t
 }
@@ -120,18 +128,10 @@ func decimalSize(digits int) int { return digits/9*4 + (digits%9+1)/2 }
 // image, with nil for a value that is NULL or not logged. The image after an update keeps the old
 // values of the columns that it does not log.
 func (t *TableMap) ScanRows(kind EventType, body []byte, visit func(image [][]byte)) (rows int, ok bool) {
-	layout := rowEventLayouts[kind]
 	c := &eventCursor{unread: body}
-	c.readBytes(tableIDLength + 2) // skip the table ID and the event's flags
-	if layout.hasExtraData {
-		c.readBytes(int(c.readUint(2)) - 2)
-	}
-	if c.readPackedInt() != len(t.columns) {
+	present, ok := t.readColumnBitmaps(c, rowEventLayouts[kind])
+	if !ok {
 		return 0, false
-	}
-	present := make([][]byte, layout.imagesPerRow)
-	for i := range present {
-		present[i] = c.readBytes((len(t.columns) + 7) / 8)
 	}
 	image := make([][]byte, len(t.columns))
 	for len(c.unread) > 0 {
@@ -148,6 +148,22 @@ func (t *TableMap) ScanRows(kind EventType, body []byte, visit func(image [][]by
 		rows++
 	}
 	return rows, !c.truncated
+}
+
+// readColumnBitmaps reads a row event's body up to its first row, and returns the columns that are
+// present in each image of a row.
+func (t *TableMap) readColumnBitmaps(c *eventCursor, layout rowLayout) (present [][]byte, ok bool) {
+	c.readBytes(tableIDLength + 2) // skip the table ID and the event's flags
+	if layout.hasExtraData {
+		c.readBytes(int(c.readUint(2)) - 2)
+	}
+	if c.readPackedInt() != len(t.columns) {
+		return nil, false
+	}
+	for range layout.imagesPerRow {
+		present = append(present, c.readBytes((len(t.columns)+7)/8))
+	}
+	return present, true
 }
 
 // readRowImage reads one row image, which has a NULL bit for each column that is present.

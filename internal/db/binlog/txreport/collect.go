@@ -2,10 +2,8 @@ package txreport
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -231,7 +229,7 @@ func (c *transactionCollector) handleRow(ctx context.Context, r rowChange) error
 	c.hasRows, c.hasBatonRows = true, c.hasBatonRows || r.database == batonSchema
 	t.hasIncompleteValues = t.hasIncompleteValues || r.truncated
 	if r.truncated {
-		c.summary.addFindings(fmt.Sprintf("%s has values that are too long for these files or that the decoder cannot print; only the binary log contains the complete values", t.id))
+		c.summary.addFindings(fmt.Sprintf("%s has values that are too long for these files or cannot be decoded; only the binary log contains the complete values", t.id))
 	}
 	if r.database != batonSchema {
 		t.userChanges++
@@ -250,19 +248,10 @@ func (c *transactionCollector) handleRow(ctx context.Context, r rowChange) error
 	if reason := tbl.whyCannotUndo(r); reason != "" {
 		c.summary.setCannotUndoReason("%s changed %s.%s, and %s", t.id, r.database, r.table, reason)
 	}
-	if c.job.Flavor == flavor.MySQL && slices.ContainsFunc(slices.Concat(r.before, r.after), isUndecodedJSON) {
-		c.summary.setCannotUndoReason("%s changed %s.%s, and this version of mysqlbinlog cannot decode its JSON values", t.id, r.database, r.table)
-	}
-	if c.spatialTable == "" && slices.ContainsFunc(slices.Concat(r.before, r.after),
-		func(c ColumnValue) bool { return c.Value.hasType("GEOMETRY") }) {
+	if c.spatialTable == "" && r.hasSpatialValue {
 		c.spatialTable = r.database + "." + r.table
 	}
 	return c.sink.addRow(t, tbl, r)
-}
-
-// isUndecodedJSON reports whether a JSON value was printed in its binary form, as on MySQL 5.7.
-func isUndecodedJSON(c ColumnValue) bool {
-	return c.Value.hasType("JSON") && c.Value.format == notationText && !c.Value.truncated && !json.Valid([]byte(c.Value.text))
 }
 
 // checkEventsInvertible tests whether the row events can be inverted. On MariaDB, only spatial values

@@ -32,9 +32,9 @@ func (j ReportJob) decodeLogFile(ctx context.Context, file string, p *parser) (d
 		}
 		defer os.RemoveAll(scratch)
 	}
-	args := []string{"--no-defaults", "--verify-binlog-checksum", "--base64-output=decode-rows", "--local-load=" + scratch}
-	if !j.skipRows {
-		args = append(args, "-vv")
+	args := []string{"--no-defaults", "--verify-binlog-checksum", "--local-load=" + scratch}
+	if j.skipRows {
+		args = append(args, "--base64-output=decode-rows")
 	}
 	if j.startPosition > 0 {
 		args = append(args, fmt.Sprintf("--start-position=%d", j.startPosition))
@@ -158,7 +158,7 @@ func (j ReportJob) gtidsBeforeFile(ctx context.Context, file string) (set gtid.S
 	return set, true, nil
 }
 
-// maxLineBytes is the maximum length of one line of mysqlbinlog output. A column value can be a
+// maxLineBytes is the maximum length of one line of mysqlbinlog output. A statement can be a
 // gigabyte long, so a longer line is truncated, and the report says so.
 const maxLineBytes = 8 << 20
 

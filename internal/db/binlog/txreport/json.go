@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/baton-db/baton/internal/db/binlog"
 )
 
 // The JSON structure is written incrementally, because a transaction can be larger than memory and
@@ -68,42 +70,21 @@ func (w *reportWriter) writeJSONRow(tbl *namedTable, r rowChange) {
 // jsonValue encodes numbers as JSON numbers and text as JSON strings. Other values become an object
 // whose key names the encoding.
 func jsonValue(v DecodedValue, c *Column) string {
-	switch v.format {
-	case notationNull:
+	text := v.textFor(c)
+	switch v.Kind {
+	case binlog.Null:
 		return "null"
-	case notationBits:
-		if n, ok := v.bitsToNumber(); ok {
-			return encodeJSON(n)
-		}
-		return encodeJSON(map[string]string{"bits": v.text})
-
-	case notationNumber:
-		text, _ := v.numberLiteral(c)
-		if strings.HasPrefix(text, "'") {
-			return encodeJSON(strings.Trim(text, "'"))
-		}
-		if at, ok := strings.CutPrefix(text, "FROM_UNIXTIME("); ok {
-			text = strings.TrimSuffix(at, ")") // a TIMESTAMP is written as seconds since 1970
-		}
-		text = strings.TrimSuffix(text, "e0")
-		if json.Valid([]byte(text)) {
-			return text
-		}
-		return encodeJSON(text)
+	case binlog.Number, binlog.Bits, binlog.Float, binlog.Double, binlog.Timestamp:
+		return text
 	}
-
-	if v.hasType("DATE") {
-		text, _ := v.sqlLiteral(c)
-		return encodeJSON(strings.Trim(text, "'"))
+	if v.IsIncomplete {
+		return encodeJSON(map[string]any{"begins": hex.EncodeToString([]byte(text))})
 	}
-	if v.truncated {
-		return encodeJSON(map[string]any{"begins": hex.EncodeToString([]byte(v.text))})
+	if !utf8.ValidString(text) || c != nil && c.Charset != "" &&
+		!strings.HasPrefix(c.Charset, "utf8") && !isASCII(text) {
+		return encodeJSON(map[string]string{"hex": hex.EncodeToString([]byte(text))})
 	}
-	if !utf8.ValidString(v.text) || c != nil && c.Charset != "" &&
-		!strings.HasPrefix(c.Charset, "utf8") && !isASCII(v.text) {
-		return encodeJSON(map[string]string{"hex": hex.EncodeToString([]byte(v.text))})
-	}
-	return encodeJSON(v.text)
+	return encodeJSON(text)
 }
 
 func isASCII(s string) bool { return !strings.ContainsFunc(s, func(r rune) bool { return r >= 0x80 }) }

@@ -27,11 +27,12 @@ type (
 	}
 	// rowChange is one inserted, updated or deleted row.
 	rowChange struct {
-		op            RowOperation
-		database      string
-		table         string
-		before, after []ColumnValue
-		truncated     bool // a value was too long or unreadable and is incomplete
+		op              RowOperation
+		database        string
+		table           string
+		before, after   []ColumnValue
+		truncated       bool // a value was too long or unreadable and is incomplete
+		hasSpatialValue bool
 	}
 	// loggedStatement is a statement that was logged as text: DDL, or DML in statement format.
 	loggedStatement struct {
@@ -58,8 +59,7 @@ const (
 	Delete RowOperation = "delete"
 )
 
-// parser parses the output that mysqlbinlog or mariadb-binlog prints with --verbose and
-// --base64-output=decode-rows.
+// parser parses the output that mysqlbinlog or mariadb-binlog prints.
 type parser struct {
 	lines  *lineReader
 	flavor string
@@ -67,17 +67,16 @@ type parser struct {
 	// transaction belongs in the report; the rows of other transactions are not parsed.
 	visitItem           func(item any) error
 	isTransactionWanted func() bool
-	visitSkippedRow     func(database string) // called for each row that is not parsed; may be nil
+	visitSkippedRow     func(database string) // called for each row event that is not parsed; may be nil
 
-	pos             uint64 // offset of the current event
-	eventTime       time.Time
-	gtidPos         uint64     // offset of the last GTID event
-	currentRow      *rowChange // the row that is being parsed
-	currentRowImage *[]ColumnValue
-	db              string // default database, which mysqlbinlog prints when it changes
-	settings        []string
-	stmt            *bytes.Buffer // the statement that is being parsed
-	stmtTruncated   bool
+	eventState
+	pos           uint64 // offset of the current event
+	eventTime     time.Time
+	gtidPos       uint64 // offset of the last GTID event
+	db            string // default database, which mysqlbinlog prints when it changes
+	settings      []string
+	stmt          *bytes.Buffer // the statement that is being parsed
+	stmtTruncated bool
 }
 
 // parse parses the whole input and calls visitItem for each item.
@@ -85,9 +84,6 @@ func (p *parser) parse() error {
 	for {
 		line, cut, err := p.lines.next()
 		if errors.Is(err, io.EOF) {
-			if err := p.endRow(); err != nil {
-				return err
-			}
 			if p.stmt != nil && len(bytes.TrimSpace(p.stmt.Bytes())) > 0 {
 				return p.visitItem(warningItem{"incomplete statement: " + redact.StatementWithoutLiterals(p.stmt.String())})
 			}
@@ -106,14 +102,15 @@ func (p *parser) parseLine(line []byte, truncated bool) error {
 	if p.stmt != nil {
 		return p.parseStatementLine(line, truncated)
 	}
-	if bytes.HasPrefix(line, []byte("### ")) {
-		return p.parseRowLine(line[4:], truncated)
-	}
-	if err := p.endRow(); err != nil {
-		return err
+	if p.inBinlogStatement {
+		return p.parseEventLine(line)
 	}
 	switch {
 	case len(line) == 0:
+	case string(line) == "BINLOG '":
+		p.inBinlogStatement = true
+	case bytes.HasPrefix(line, []byte("SET @binlog_fragment")):
+		return p.skipUnreadableEvent("the row events of one statement are too large to read")
 	case bytes.HasPrefix(line, []byte("# at ")):
 		if n, err := strconv.ParseUint(string(line[5:]), 10, 64); err == nil {
 			p.pos = n
@@ -199,7 +196,7 @@ func parseHeaderTime(line []byte) (time.Time, string, bool) {
 // ddl". More words may follow.
 func (p *parser) parseMariaDBGTID(rest string) error {
 	id, _, _ := strings.Cut(rest, " ")
-	p.settings = nil
+	p.settings, p.tableMaps = nil, nil
 	return p.visitItem(gtidItem{id: id, loggedAt: p.eventTime, pos: p.pos})
 }
 
@@ -210,7 +207,7 @@ func (p *parser) parseGTIDNext(line []byte) error {
 	if !ok || !closed || id == "AUTOMATIC" {
 		return nil
 	}
-	p.settings = nil
+	p.settings, p.tableMaps = nil, nil
 	return p.visitItem(gtidItem{id: id, loggedAt: p.eventTime, pos: p.gtidPos})
 }
 
@@ -315,70 +312,6 @@ func parseUseStatement(s string) (string, bool) {
 	rest, _ := strings.CutPrefix(s, "use ")
 	name, _, ok := parseIdentifier([]byte(rest))
 	return name, ok
-}
-
-// parseRowLine parses one line of a row event.
-func (p *parser) parseRowLine(line []byte, truncated bool) error {
-	if len(line) > 0 && line[0] != ' ' {
-		switch word := string(bytes.TrimSpace(line)); {
-		case word != "SET" && word != "WHERE":
-			return p.beginRow(line)
-		case p.currentRow == nil:
-		case word == "SET":
-			p.currentRowImage = &p.currentRow.after
-		default:
-			p.currentRowImage = &p.currentRow.before
-		}
-		return nil
-	}
-
-	if p.currentRow == nil || p.currentRowImage == nil {
-		return nil
-	}
-	c, ok := parseColumnValue(line, p.flavor, truncated)
-	if !ok {
-		p.currentRow.truncated = true
-		return p.visitItem(warningItem{fmt.Sprintf("unreadable column value in %s.%s, for example of a spatial type or VECTOR", p.currentRow.database, p.currentRow.table)})
-	}
-	p.currentRow.truncated = p.currentRow.truncated || c.Value.truncated
-	*p.currentRowImage = append(*p.currentRowImage, c)
-	return nil
-}
-
-func (p *parser) beginRow(line []byte) error {
-	if err := p.endRow(); err != nil {
-		return err
-	}
-	for prefix, op := range map[string]RowOperation{"INSERT INTO ": Insert, "UPDATE ": Update, "DELETE FROM ": Delete} {
-		rest, ok := bytes.CutPrefix(line, []byte(prefix))
-		if !ok {
-			continue
-		}
-		database, table, _, ok := parseQualifiedName(rest)
-		if !ok {
-			break
-		}
-		if p.isTransactionWanted() {
-			p.currentRow = &rowChange{op: op, database: database, table: table}
-		} else if p.visitSkippedRow != nil {
-			p.visitSkippedRow(database)
-		}
-		return nil
-	}
-
-	if bytes.HasPrefix(line, []byte("Extra row info")) {
-		return nil
-	}
-	return p.visitItem(warningItem{"unreadable line in a row event"})
-}
-
-func (p *parser) endRow() error {
-	r := p.currentRow
-	if r == nil {
-		return nil
-	}
-	p.currentRow, p.currentRowImage = nil, nil
-	return p.visitItem(*r)
 }
 
 // parseQualifiedName parses a name of the form `database`.`table`.

@@ -12,6 +12,7 @@ import (
 	"testing/iotest"
 
 	"github.com/baton-db/baton/internal/core/flavor"
+	"github.com/baton-db/baton/internal/db/binlog"
 )
 
 // parseToStrings parses decoder output and returns one string per item.
@@ -21,6 +22,12 @@ func parseToStrings(flavor, text string) (items []string) {
 		text := strings.TrimPrefix(fmt.Sprintf("%T %+v", item, item), "txreport.")
 		if b, ok := item.(gtidItem); ok {
 			text = fmt.Sprintf("begin %s %s %d", b.id, formatRFC3339(b.loggedAt), b.pos)
+		}
+		if r, ok := item.(rowChange); ok {
+			text = fmt.Sprintf("%s %s.%s", r.op, r.database, r.table)
+			for _, c := range append(r.before, r.after...) {
+				text += fmt.Sprintf(" @%d=%s", c.Column, displayValue(c.Value, nil))
+			}
 		}
 		items = append(items, text)
 		return nil
@@ -36,6 +43,9 @@ const mariadbText = `# A comment from the decoder
 DELIMITER /*!*/;
 # at 4
 #231121  9:05:03 server id 1  end_log_pos 256 CRC32 0x0bb0ea9c 	Start: binlog v 4, server v 10.11.6-MariaDB-log created 231121  9:05:03
+BINLOG '
+AAAAAA8BAAAAGwAAAAAAAAAAAAQAAAAAAAAA
+'/*!*/;
 # at 256
 #231121  9:05:03 server id 1  end_log_pos 299 CRC32 0x0bb0ea9c 	Gtid list [0-1-100,
 # 0-2-57]
@@ -49,13 +59,11 @@ START TRANSACTION
 #231121 19:05:04 server id 1  end_log_pos 500 CRC32 0xd9c5a4ff 	Table_map: ` + "`shop`.`or``ders`" + ` mapped to number 18
 # at 500
 #231121 19:05:04 server id 1  end_log_pos 600 CRC32 0xd9c5a4ff 	Update_rows: table id 18 flags: STMT_END_F
-### UPDATE ` + "`shop`.`or``ders`" + `
-### WHERE
-###   @1=17 /* INT meta=0 nullable=0 is_null=0 */
-###   @2='it's \x0a /* x */' /* VARSTRING(80) meta=80 nullable=1 is_null=0 */
-### SET
-###   @1=17 /* INT meta=0 nullable=0 is_null=0 */
-###   @2=NULL /* VARSTRING(80) meta=80 nullable=1 is_null=1 */
+BINLOG '
+AAAAABMBAAAAMQAAAAAAAAAAABIAAAAAAAEABHNob3AAB29yYGRlcnMAAgMPAlAAAg==
+AAAAABgBAAAAPAAAAAAAAAAAABIAAAAAAAEAAgMDABEAAAATaXQncyAKIFx4MGEgLyogeCAqLwIR
+AAAA
+'/*!*/;
 # Number of rows: 1
 # at 600
 #231121 19:05:04 server id 1  end_log_pos 631 CRC32 0x3d0fa5b7 	Xid = 20
@@ -80,9 +88,7 @@ func TestParser_ParsesMariaDBBinlogOutput(t *testing.T) {
 		"previousGTIDsItem {gtids:0-1-100, 0-2-57}",
 		"begin 0-1-101 2023-11-21T19:05:04Z 343",
 		"beginItem {}",
-		"rowChange {op:update database:shop table:or`ders" +
-			" before:[{Column:1 Value:{format:2 text:17 typeName:INT truncated:false hasControlChars:false}} {Column:2 Value:{format:3 text:it's \n /* x */ typeName:VARSTRING(80) truncated:false hasControlChars:true}}]" +
-			" after:[{Column:1 Value:{format:2 text:17 typeName:INT truncated:false hasControlChars:false}} {Column:2 Value:{format:1 text: typeName:VARSTRING(80) truncated:false hasControlChars:false}}] truncated:false}",
+		"update shop.or`ders" + ` @1=17 @2='it\'s \n \\x0a /* x */' @1=17 @2=NULL`,
 		"commitItem {rolledBack:false}",
 		"begin 0-1-102 2023-11-21T19:05:05Z 631",
 		"loggedStatement {sql:CREATE TABLE t (\n# at 4\n### INSERT INTO `a`.`b`\n) database:shop settings:[SET TIMESTAMP=1700593505] truncated:false}",
@@ -93,7 +99,10 @@ func TestParser_ParsesMariaDBBinlogOutput(t *testing.T) {
 }
 
 func TestParser_ParsesMysqlbinlogOutput(t *testing.T) {
-	const text = `# at 126
+	const text = `BINLOG '
+AAAAAA8BAAAAGwAAAAAAAAAAAAQAAAAAAAAA
+'/*!*/;
+# at 126
 #240101 12:00:00 server id 1  end_log_pos 197 CRC32 0x1 	Previous-GTIDs
 # 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5,
 # 4e11fa47-71ca-11e1-9e33-c80aa9429562:1
@@ -107,10 +116,10 @@ BEGIN
 /*!*/;
 # at 354
 #240101 12:00:01 server id 1  end_log_pos 400 CRC32 0x4 	Delete_rows: table id 90 flags: STMT_END_F
-### DELETE FROM ` + "`a`.`b`" + `
-### WHERE
-###   @1=-1 (4294967295) /* INT meta=0 nullable=1 is_null=0 */
-###   @2='a\\b\'c\nd\x01' /* VARSTRING(80) meta=80 nullable=1 is_null=0 */
+BINLOG '
+AAAAABMBAAAAKAAAAAAAAAAAABIAAAAAAAEAAWEAAWIAAgMPAlAAAg==
+AAAAACABAAAALAAAAAAAAAAAABIAAAAAAAEAAgACAwD/////B2FcYidjCmQ=
+'/*!*/;
 # at 400
 #240101 12:00:01 server id 1  end_log_pos 431 CRC32 0x5 	Query	thread_id=8	exec_time=0	error_code=0
 COMMIT
@@ -122,8 +131,7 @@ SET @@SESSION.GTID_NEXT= 'AUTOMATIC' /* added by mysqlbinlog */ /*!*/;
 		"previousGTIDsItem {gtids:3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5,4e11fa47-71ca-11e1-9e33-c80aa9429562:1}",
 		"begin 3e11fa47-71ca-11e1-9e33-c80aa9429562:6 2024-01-01T12:00:01Z 197",
 		"beginItem {}",
-		"rowChange {op:delete database:a table:b before:[{Column:1 Value:{format:2 text:-1 (4294967295) typeName:INT truncated:false hasControlChars:false}}" +
-			" {Column:2 Value:{format:3 text:a\\b'c\nd\x01 typeName:VARSTRING(80) truncated:false hasControlChars:false}}] after:[] truncated:false}",
+		`delete a.b @1=-1 (4294967295 if unsigned) @2='a\\b\'c\nd'`,
 		"commitItem {rolledBack:false}",
 	}
 
@@ -133,55 +141,26 @@ SET @@SESSION.GTID_NEXT= 'AUTOMATIC' /* added by mysqlbinlog */ /*!*/;
 }
 
 func TestColumnValue_FormatsAsSQLLiteral(t *testing.T) {
-	utf8, latin, binary, unsigned := &Column{Name: "c", Type: "varchar", Charset: "utf8mb4"},
-		&Column{Name: "c", Type: "varchar", Charset: "latin1"}, &Column{Name: "c", Type: "binary"},
-		&Column{Name: "c", Type: "int", Unsigned: true}
-	for name, tt := range map[string]struct {
-		cell   string
+	for want, tt := range map[string]struct {
+		value  DecodedValue
 		column *Column
-		want   string
-		exact  bool
 	}{
-		"a quote and a backslash": {
-			`@1='it\'s \\' /* VARSTRING(80) meta=80 nullable=1 is_null=0 */`, utf8, `'it\'s \\'`, true},
-		"UTF-8 characters": {
-			`@1='Zoë' /* VARSTRING(80) meta=80 nullable=1 is_null=0 */`, utf8, `'Zoë'`, true},
-		"the same bytes in another character set": {
-			`@1='Zoë' /* VARSTRING(80) meta=80 nullable=1 is_null=0 */`, latin, `x'5a6fc3ab'`, true},
-		"binary data": {
-			"@1='\xff' /* BLOB/TEXT meta=2 nullable=1 is_null=0 */", nil, `x'ff'`, true},
-		"BINARY(3) with omitted trailing zeros": {
-			`@1='a' /* STRING(3) meta=65027 nullable=1 is_null=0 */`, binary, `x'610000'`, true},
-		"unsigned integer printed in both forms": {`@1=-1 (4294967295) /* INT meta=0 nullable=1 is_null=0 */`,
-			unsigned, `4294967295`, true},
-		"integer with unknown signedness": {
-			`@1=-1 (4294967295) /* INT meta=0 nullable=1 is_null=0 */`, nil, `-1`, false},
-		"rounded FLOAT": {
-			`@1=3.14159              /* FLOAT meta=4 nullable=1 is_null=0 */`, nil, `3.14159`, false},
-		"a double": {
-			`@1=2.5                  /* DOUBLE meta=8 nullable=1 is_null=0 */`, nil, `2.5e0`, true},
-		"a date": {
-			`@1='2024:01:02' /* DATE meta=0 nullable=1 is_null=0 */`, nil, `'2024-01-02'`, true},
-		"a timestamp": {
-			`@1=1704110400.500000 /* TIMESTAMP(6) meta=6 nullable=1 is_null=0 */`, nil,
-			`FROM_UNIXTIME(1704110400.500000)`, true},
-		"zero timestamp": {`@1=0 /* TIMESTAMP(0) meta=0 nullable=1 is_null=0 */`, nil,
-			`'0000-00-00 00:00:00'`, true},
-		"BIT(10)": {
-			`@1=b'0000000101' /* BIT(10) meta=258 nullable=1 is_null=0 */`, nil, `5`, true},
-		"two-byte SET with the low byte first": {
-			`@1=b'0000001100000001' /* SET(2 bytes) meta=63490 nullable=1 is_null=0 */`, nil, `259`, true},
-		"NULL": {`@1=NULL /* INT meta=0 nullable=1 is_null=1 */`, nil, `NULL`, true},
+		`'it\'s \\'`:          {DecodedValue{Kind: binlog.Bytes, Text: `it's \`}, nil},
+		`'Zoë'`:               {DecodedValue{Kind: binlog.Bytes, Text: "Zoë"}, &Column{Charset: "utf8mb4"}},
+		`x'5a6fc3ab'`:         {DecodedValue{Kind: binlog.Bytes, Text: "Zoë"}, &Column{Charset: "latin1"}},
+		`x'ff'`:               {DecodedValue{Kind: binlog.Bytes, Text: "\xff"}, nil},
+		`x'610000'`:           {DecodedValue{Kind: binlog.Bytes, Text: "a", Width: 3}, &Column{Type: "binary"}},
+		`255`:                 {DecodedValue{Kind: binlog.Number, Text: "-1", Unsigned: "255"}, &Column{Unsigned: true}},
+		`-1`:                  {DecodedValue{Kind: binlog.Number, Text: "-1", Unsigned: "255"}, &Column{}},
+		`1.100000023841858e0`: {DecodedValue{Kind: binlog.Float, Text: "1.1"}, nil},
+		`2.5e0`:               {DecodedValue{Kind: binlog.Double, Text: "2.5"}, nil},
+		`'2024-01-02'`:        {DecodedValue{Kind: binlog.Temporal, Text: "2024-01-02"}, nil},
+		`FROM_UNIXTIME(1.5)`:  {DecodedValue{Kind: binlog.Timestamp, Text: "1.5"}, nil},
+		`NULL`:                {DecodedValue{Kind: binlog.Null}, nil},
 	} {
-		t.Run(name, func(t *testing.T) {
-			c, ok := parseColumnValue([]byte(tt.cell), flavor.MySQL, false)
-			if !ok {
-				t.Fatal("parseCell failed")
-			}
-			if got, exact := c.Value.sqlLiteral(tt.column); got != tt.want || exact != tt.exact {
-				t.Errorf("got %s, exact: %t", got, exact)
-			}
-		})
+		if got := tt.value.sqlLiteral(tt.column); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }
 
@@ -210,7 +189,7 @@ func FuzzParse(f *testing.F) {
 	for i := 0; i < len(mariadbText); i += 97 {
 		f.Add([]byte(mariadbText[:i]), i%2 == 0)
 	}
-	f.Add([]byte("### INSERT INTO `a`.`b`\n### SET\n###   @1=b'2' /* X */\n###   @70000='\n"), false)
+	f.Add([]byte("BINLOG '\nAAAA\n'/*!*/;\n"), false)
 	f.Fuzz(func(t *testing.T, text []byte, mariadb bool) {
 		flavorName := flavor.MySQL
 		if mariadb {
@@ -222,8 +201,7 @@ func FuzzParse(f *testing.F) {
 			Columns: []Column{{Name: "c", Type: "uuid"}, {Name: "d", InPrimaryKey: true}}}}
 		p.visitItem = func(item any) error {
 			if r, ok := item.(rowChange); ok {
-				sql, _ := tbl.rowChangeSQL(r)
-				out.WriteString(sql)
+				out.WriteString(tbl.rowCondition(r.before))
 				for _, c := range append(r.before, r.after...) {
 					out.WriteString(jsonValue(c.Value, tbl.columnAt(c.Column)) + displayValue(c.Value, nil) + c.Value.equalsCondition("x", nil))
 				}

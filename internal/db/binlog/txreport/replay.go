@@ -63,7 +63,7 @@ func (w *reportWriter) writeStartTransactionOnce() {
 
 func (w *reportWriter) writeReplayRow(t *transaction, tbl *namedTable, r rowChange) {
 	f := w.replayFile
-	sql, roundedColumns := tbl.rowChangeSQL(r)
+	sql := tbl.rowChangeSQL(r)
 	switch {
 	case r.database == batonSchema:
 		f.printf("-- skipped Baton's own row in %s.%s, which must not be replayed\n", sanitizeForComment(r.database), sanitizeForComment(r.table))
@@ -77,9 +77,6 @@ func (w *reportWriter) writeReplayRow(t *transaction, tbl *namedTable, r rowChan
 	}
 
 	w.writeStartTransactionOnce()
-	if len(roundedColumns) > 0 {
-		f.printf("-- these columns have approximate values (about six digits): %s\n", sanitizeForComment(strings.Join(roundedColumns, ", ")))
-	}
 	f.printf("%s\n", sql)
 	if r.op != Insert {
 		f.printf("%s\n", assertOneRowSQL)

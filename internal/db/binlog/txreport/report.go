@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/baton-db/baton/internal/db/binlog"
 )
 
 // writeReportHeader writes the summary that the operator needs before reading the rows.
@@ -85,16 +87,19 @@ const maxDisplayedValueBytes = 1000
 // displayValue formats a value for the text report: on one line, without terminal control
 // characters, and truncated if it is long.
 func displayValue(v DecodedValue, c *Column) string {
-	text, exact := v.sqlLiteral(c)
+	if v.Kind == binlog.Float {
+		return v.Text
+	}
+	text := v.sqlLiteral(c)
 	if len(text) > maxDisplayedValueBytes {
 		cut := text[:maxDisplayedValueBytes]
 		for !utf8.ValidString(cut) && len(cut) > maxDisplayedValueBytes-utf8.UTFMax {
 			cut = cut[:len(cut)-1]
 		}
-		text = fmt.Sprintf("%s… (%d bytes)", cut, len(v.text))
+		text = fmt.Sprintf("%s… (%d bytes)", cut, len(v.Text))
 	}
-	if !exact && v.format == notationNumber {
-		text += " (approximate)"
+	if c == nil && v.Unsigned != "" {
+		text += " (" + v.Unsigned + " if unsigned)"
 	}
 	return text
 }

@@ -3,11 +3,12 @@ package txreport
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/baton-db/baton/internal/db/binlog"
 )
 
 // RowState describes how a row's current values compare with its values before and after the errant
@@ -36,6 +37,8 @@ type ChangedRow struct {
 	// empty condition means that the row did not exist at that time.
 	BeforeCondition string `json:"was"`
 	AfterCondition  string `json:"became"`
+
+	exactKey string // compares the key byte for byte; empty if different keys cannot be equal
 }
 
 // ErrTooManyRows means that the errant transactions changed more rows than the limit allows.
@@ -57,7 +60,7 @@ type ComparableRows struct {
 func (j ReportJob) ChangedRows(ctx context.Context, maxRows int) (ComparableRows, error) {
 	r := &comparableRowTracker{rowTracker: newRowTracker(maxRows)}
 	c, err := j.readChanges(ctx, r)
-	return ComparableRows{Rows: r.rows, Skipped: r.skipped, SkipReason: r.skipReason, Changes: c.summary.Rows}, err
+	return ComparableRows{Rows: r.finishRows(), Skipped: r.skipped, SkipReason: r.skipReason, Changes: c.summary.Rows}, err
 }
 
 // readChanges passes the errant transactions to sink. It returns the collector even after an error.
@@ -163,6 +166,13 @@ func (b *rowTracker) recordChange(t *transaction, tbl *namedTable, key string, b
 		b.indexByKey[id] = i
 		b.rows = append(b.rows, ChangedRow{Table: tbl.database + "." + tbl.name, Key: key, Database: tbl.database,
 			Name: tbl.name, BeforeCondition: tbl.rowImageCondition(before)})
+		image := before
+		if image == nil {
+			image = after
+		}
+		if keys := tbl.keyValues(image); slices.ContainsFunc(keys, func(c ColumnValue) bool { return c.Value.Kind == binlog.Bytes }) {
+			b.rows[i].exactKey = tbl.rowImageCondition(keys)
+		}
 	}
 
 	row := &b.rows[i]
@@ -173,14 +183,29 @@ func (b *rowTracker) recordChange(t *transaction, tbl *namedTable, key string, b
 	return nil
 }
 
+// finishRows returns the tracked rows. If a table has lost one key and gained another, its collation
+// may treat the two as equal, as with 'mysql' and 'MySQL'. Its keys are then compared exactly, so that
+// one row is not mistaken for the other.
+func (b *rowTracker) finishRows() []ChangedRow {
+	hasGainedKey, hasLostKey := map[string]bool{}, map[string]bool{}
+	for _, r := range b.rows {
+		hasGainedKey[r.Table] = hasGainedKey[r.Table] || r.BeforeCondition == ""
+		hasLostKey[r.Table] = hasLostKey[r.Table] || r.AfterCondition == ""
+	}
+	for i, r := range b.rows {
+		if r.exactKey != "" && hasGainedKey[r.Table] && hasLostKey[r.Table] {
+			b.rows[i].Key += " AND " + r.exactKey
+		}
+	}
+	return b.rows
+}
+
 // primaryKeyCondition returns the SQL condition that selects a row by its primary key, and whether
 // the image contains the whole key.
 func (t *namedTable) primaryKeyCondition(image []ColumnValue) (string, bool) {
-	var keys []ColumnValue
-	for _, c := range image {
-		if of := t.columnAt(c.Column); of != nil && of.InPrimaryKey {
-			keys = append(keys, c)
-		}
+	var keys []string
+	for _, c := range t.keyValues(image) {
+		keys = append(keys, quoteName(t.columnName(c.Column))+" <=> "+c.Value.sqlLiteral(t.columnAt(c.Column)))
 	}
 	parts := 0
 	for _, c := range t.Columns {
@@ -188,7 +213,17 @@ func (t *namedTable) primaryKeyCondition(image []ColumnValue) (string, bool) {
 			parts++
 		}
 	}
-	return t.whereClause(keys), parts > 0 && len(keys) == parts
+	return strings.Join(keys, " AND "), parts > 0 && len(keys) == parts
+}
+
+// keyValues returns the values of an image that belong to the primary key.
+func (t *namedTable) keyValues(image []ColumnValue) (keys []ColumnValue) {
+	for _, c := range image {
+		if of := t.columnAt(c.Column); of != nil && of.InPrimaryKey {
+			keys = append(keys, c)
+		}
+	}
+	return keys
 }
 
 // rowImageCondition returns an SQL condition that is true if a row matches the image byte for byte. It
@@ -197,53 +232,13 @@ func (t *namedTable) rowImageCondition(image []ColumnValue) string {
 	if image == nil {
 		return ""
 	}
-	all := []string{"TRUE"}
+	var all []string
 	for _, c := range image {
-		all = append(all, c.Value.equalsCondition(quoteName(t.columnName(c.Column)), t.columnAt(c.Column)))
-	}
-	return strings.Join(all, " AND ")
-}
-
-// equalsCondition returns an SQL condition that compares a column with the decoded value. If
-// mysqlbinlog rounds values of this type, the condition allows for that.
-func (v DecodedValue) equalsCondition(name string, c *Column) string {
-	text, _ := v.sqlLiteral(c)
-	switch {
-	case v.format == notationNull:
-		return name + " IS NULL"
-	case v.format == notationBits, v.hasType("ENUM"):
-		return name + "+0 <=> " + text
-	case v.hasType("TIMESTAMP") && v.format == notationNumber:
-		return "UNIX_TIMESTAMP(" + name + ") <=> " + v.text
-	case v.hasType("FLOAT"):
-		return "ABS(" + name + " - (" + text + ")) <= ABS(" + text + ") * 5.1e-6" // six significant digits
-	case v.format == notationNumber, v.hasType("DATE"), v.hasType("DATETIME"), v.hasType("TIME"), v.hasType("TIMESTAMP"):
-		return name + " <=> " + text
-	case v.hasType("JSON"):
-		return "CAST(CAST(" + name + " AS CHAR) AS JSON) <=> CAST(" + text + " AS JSON)" // the text has no dates or decimals
-	case c != nil && c.Type == "uuid":
-		return name + " <=> " + text
-	}
-
-	exact := "HEX(" + name + ") <=> '" + strings.ToUpper(hex.EncodeToString([]byte(v.textWithBinaryPadding(c)))) + "'"
-	if v.hasControlChars {
-		raw := "HEX(" + name + ") <=> '" + strings.ToUpper(hex.EncodeToString([]byte(escapeAsMariaDBBinlog(v.text)))) + "'"
-		return "(" + exact + " OR " + raw + ")"
-	}
-	return exact
-}
-
-// escapeAsMariaDBBinlog escapes the control characters in a text in the same way as mariadb-binlog.
-func escapeAsMariaDBBinlog(s string) string {
-	var b strings.Builder
-	for i := range len(s) {
-		if s[i] < 0x20 {
-			fmt.Fprintf(&b, "\\x%02x", s[i])
-		} else {
-			b.WriteByte(s[i])
+		if of := t.columnAt(c.Column); of == nil || !of.Generated || of.InPrimaryKey {
+			all = append(all, c.Value.equalsCondition(quoteName(t.columnName(c.Column)), of))
 		}
 	}
-	return b.String()
+	return cmp.Or(strings.Join(all, " AND "), "TRUE")
 }
 
 // QueryCurrentState queries the server and returns the current state of the row.

@@ -574,15 +574,14 @@ func testDamagedLog(t *testing.T, p serverPair) {
 }
 
 // testUndecodableColumn checks that the report marks a row as incomplete and invents no values.
-// mysqlbinlog cannot decode geometry values, and omits the columns after them.
 func testUndecodableColumn(t *testing.T, p serverPair) {
-	if p.flavor == flavor.MariaDB {
-		return // mariadb-binlog can decode geometry values
+	if p.flavor == flavor.MySQL {
+		return // a compressed column gives a long value with a small log
 	}
 	p.resetTables(t)
-	p.diverged.mustRun(t, "CREATE TABLE app.places (id INT PRIMARY KEY, at POINT, v VARCHAR(10))")
+	p.diverged.mustRun(t, "CREATE TABLE app.files (id INT PRIMARY KEY, v LONGBLOB COMPRESSED)")
 	before := p.diverged.executedGTIDs(t)
-	p.diverged.mustRun(t, "INSERT INTO app.places VALUES (1, ST_GeomFromText('POINT(1 2)'), 'x')")
+	p.diverged.mustRun(t, "INSERT INTO app.files VALUES (1, REPEAT('x', 9 << 20))")
 	sum, dir := runReport(t, p.diverged.jobSince(t, before))
 	if len(sum.Findings) == 0 || !strings.Contains(readReportFile(t, dir, ReplayFile), "-- OMITTED:") ||
 		!strings.Contains(readReportFile(t, dir, TransactionsFile), `"cut":true`) {

@@ -1,123 +1,96 @@
 package txreport
 
 import (
-	"bytes"
+	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-// sqlLiteral formats a value as an SQL literal and reports whether it is exactly the logged value.
-// mysqlbinlog and mariadb-binlog round FLOAT to six digits.
-func (v DecodedValue) sqlLiteral(c *Column) (sql string, exact bool) {
-	switch v.format {
-	case notationNull:
-		return "NULL", true
-	case notationBits:
-		n, ok := v.bitsToNumber()
-		if !ok {
-			return "b'" + v.text + "'", false
-		}
-		return strconv.FormatUint(n, 10), true
-	case notationNumber:
-		return v.numberLiteral(c)
-	}
+// DecodedValue is the value of one column in a row image. Its methods take the column's definition,
+// or nil if that is unknown.
+type DecodedValue binlog.Value
 
-	if v.truncated {
-		return quoteString(v.text) + " /* truncated */", false
-	}
+// zeroPaddedTypes lists the types whose trailing zero bytes the log omits.
+var zeroPaddedTypes = []string{"binary", "inet4", "inet6", "uuid"}
+
+// textFor returns the text of the value with the column's signedness and padding.
+func (v DecodedValue) textFor(c *Column) string {
 	switch {
-	case v.hasType("DATE") && len(v.text) == 10:
-		return "'" + strings.ReplaceAll(v.text, ":", "-") + "'", true
-	case v.hasType("DATE"), v.hasType("DATETIME"), v.hasType("TIME"), v.hasType("TIMESTAMP"):
-		return quoteString(v.text), true
-	case v.hasType("JSON"):
-		return quoteString(v.text), true
-	case c != nil && c.Type == "uuid":
-		return v.uuidLiteral()
+	case c == nil:
+	case c.Unsigned && v.Unsigned != "":
+		return v.Unsigned
+	case v.Width > len(v.Text) && slices.Contains(zeroPaddedTypes, c.Type):
+		return v.Text + strings.Repeat("\x00", v.Width-len(v.Text))
 	}
-	return textLiteral(v.textWithBinaryPadding(c), c), true
+	return v.Text
 }
 
-// textWithBinaryPadding returns the bytes of a string value. For BINARY(n), it restores the
-// trailing zero bytes that the log omits.
-func (v DecodedValue) textWithBinaryPadding(c *Column) string {
-	if c == nil || c.Type != "binary" {
-		return v.text
-	}
-	var n int
-	if _, err := fmt.Sscanf(v.typeName, "STRING(%d)", &n); err != nil || n < len(v.text) || n > 255 {
-		return v.text
-	}
-	return v.text + strings.Repeat("\x00", n-len(v.text))
-}
-
-// hasType reports whether the type that mysqlbinlog printed has the given name, ignoring
-// parameters. For example, DATETIME(6) has the type DATETIME.
-func (v DecodedValue) hasType(name string) bool {
-	rest, ok := strings.CutPrefix(v.typeName, name)
-	return ok && (rest == "" || rest[0] == '(' || rest[0] == ' ')
-}
-
-func (v DecodedValue) numberLiteral(c *Column) (string, bool) {
-	signed, unsigned, both := strings.Cut(v.text, " (")
-	text := signed
-	if both && c != nil && c.Unsigned {
-		text = strings.TrimSuffix(unsigned, ")")
-	}
-	switch {
-	case v.hasType("TIMESTAMP"):
-		if strings.Trim(text, "0.") == "" {
-			return "'0000-00-00 00:00:00'", true
+// sqlLiteral formats a value as an SQL literal.
+func (v DecodedValue) sqlLiteral(c *Column) string {
+	text := v.textFor(c)
+	switch v.Kind {
+	case binlog.Null:
+		return "NULL"
+	case binlog.Number, binlog.Bits:
+		return text
+	case binlog.Float, binlog.Double:
+		if f, err := strconv.ParseFloat(text, 32); err == nil && v.Kind == binlog.Float {
+			text = strconv.FormatFloat(f, 'g', -1, 64) // the server compares a FLOAT as a DOUBLE
 		}
-		return "FROM_UNIXTIME(" + text + ")", true
-	case v.hasType("FLOAT"):
-		return text, false
-	case v.hasType("DOUBLE"):
-		if !strings.ContainsAny(text, "eE") {
+		if !strings.Contains(text, "e") {
 			text += "e0" // without an exponent, the server compares the literal as DECIMAL
 		}
-		return text, true
+		return text
+	case binlog.Timestamp:
+		return "FROM_UNIXTIME(" + text + ")"
+	case binlog.Temporal, binlog.JSON:
+		return quoteString(text)
 	}
-	return text, !both || c != nil
+	switch {
+	case v.IsIncomplete:
+		return textLiteral(text, c) + " /* incomplete */"
+	case c != nil && c.Type == "uuid" && len(text) == 16:
+		return fmt.Sprintf("'%x-%x-%x-%x-%x'", text[:4], text[4:6], text[6:8], text[8:10], text[10:])
+	case c != nil && strings.HasPrefix(c.Type, "inet"):
+		return fmt.Sprintf("x'%x'", text)
+	}
+	return textLiteral(text, c)
 }
 
-// bitsToNumber converts a BIT or SET value to a number. mysqlbinlog prints BIT with the most
-// significant byte first, and SET with the least significant byte first.
-func (v DecodedValue) bitsToNumber() (uint64, bool) {
-	text := v.text
-	if v.hasType("SET") {
-		var reversed strings.Builder
-		for i := len(text) - 8; i >= 0; i -= 8 {
-			reversed.WriteString(text[i : i+8])
-		}
-		if reversed.Len() != len(text) {
-			return 0, false
-		}
-		text = reversed.String()
-	}
-	n, err := strconv.ParseUint(text, 2, 64)
-	return n, err == nil
-}
+// maxHexComparedBytes is the length above which a value is compared by its hash.
+const maxHexComparedBytes = 256
 
-// uuidLiteral formats a value of MariaDB's UUID type. UUIDs before version 6 are stored with their
-// five parts in reverse order.
-func (v DecodedValue) uuidLiteral() (string, bool) {
-	b := []byte(v.text)
-	if len(b) > 16 {
-		return textLiteral(v.text, nil), false
+// equalsCondition returns an SQL condition that is true if a column has exactly this value,
+// whatever its collation.
+func (v DecodedValue) equalsCondition(name string, c *Column) string {
+	switch v.Kind {
+	case binlog.Float, binlog.Double:
+		return name + " + 0e0 <=> " + v.sqlLiteral(c) // MySQL's optimizer misjudges the range of FLOAT(M,D)
+	case binlog.Bits:
+		return "CAST(" + name + " AS UNSIGNED) <=> " + v.Text
+	case binlog.Timestamp:
+		return "UNIX_TIMESTAMP(" + name + ") <=> " + v.Text
+	case binlog.Temporal:
+		return "CAST(" + name + " AS CHAR) <=> " + v.sqlLiteral(c) // sql_mode can forbid the literal as a date
+	case binlog.JSON:
+		// The text has no dates or decimals. MySQL 5.7 does not escape the line breaks in a binary value.
+		return "CAST(REPLACE(CAST(" + name + ` AS CHAR), '\n', '\\n') AS JSON) <=> CAST(` + v.sqlLiteral(c) + " AS JSON)"
+	case binlog.Bytes:
+		text := v.textFor(c)
+		if len(text) > maxHexComparedBytes {
+			return fmt.Sprintf("SHA2(%s, 256) <=> '%x'", name, sha256.Sum256([]byte(text)))
+		}
+		return fmt.Sprintf("HEX(%s) <=> '%X'", name, text)
+	case binlog.Null:
+		return name + " IS NULL"
 	}
-	b = append(b, bytes.Repeat([]byte{0}, 16-len(b))...) // the log omits trailing zero bytes
-	// Reverse the five parts of the UUID, and use the result if it has a valid version (1 to 5) and
-	// variant.
-	reversed := append(append(append(append(append([]byte{}, b[12:16]...), b[10:12]...), b[8:10]...), b[6:8]...), b[0:6]...)
-	if version := reversed[6] >> 4; version >= 1 && version <= 5 && reversed[8]&0x80 != 0 {
-		b = reversed
-	}
-	h := hex.EncodeToString(b)
-	return "'" + strings.Join([]string{h[:8], h[8:12], h[12:16], h[16:20], h[20:]}, "-") + "'", false
+	return name + " <=> " + v.sqlLiteral(c)
 }
 
 // textLiteral formats a string so that the server stores exactly its bytes. Anything other than
@@ -151,72 +124,27 @@ var stringEscaper = strings.NewReplacer(`'`, `\'`, `\`, `\\`, "\n", `\n`, "\r", 
 func quoteName(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 
 // rowChangeSQL returns a statement that applies a row change only if the row still has its old values.
-// roundedColumns lists the columns whose values are not exact.
-func (t *namedTable) rowChangeSQL(r rowChange) (sql string, roundedColumns []string) {
+func (t *namedTable) rowChangeSQL(r rowChange) string {
 	name := quoteName(t.database) + "." + quoteName(t.name)
-	value := func(c ColumnValue) (string, bool) {
-		text, exact := c.Value.sqlLiteral(t.columnAt(c.Column))
-		if !exact {
-			roundedColumns = append(roundedColumns, t.columnName(c.Column))
+	var sets []string
+	for _, c := range r.after {
+		if of := t.columnAt(c.Column); of == nil || !of.Generated {
+			sets = append(sets, quoteName(t.columnName(c.Column))+" = "+c.Value.sqlLiteral(of))
 		}
-		return text, exact
 	}
-
 	switch r.op {
 	case Insert:
-		var names, values []string
-		for _, c := range r.after {
-			if of := t.columnAt(c.Column); of != nil && of.Generated {
-				continue
-			}
-			text, _ := value(c)
-			names, values = append(names, quoteName(t.columnName(c.Column))), append(values, text)
-		}
-		return fmt.Sprintf("INSERT INTO %s (%s) VALUES (%s);", name, strings.Join(names, ", "), strings.Join(values, ", ")),
-			roundedColumns
+		return fmt.Sprintf("INSERT INTO %s SET %s;", name, strings.Join(sets, ", "))
 	case Delete:
-		return fmt.Sprintf("DELETE FROM %s WHERE %s LIMIT 1;", name, t.whereClause(r.before)), roundedColumns
+		return fmt.Sprintf("DELETE FROM %s WHERE %s LIMIT 1;", name, t.rowCondition(r.before))
 	}
-
-	old := map[int]DecodedValue{}
-	for _, c := range r.before {
-		old[c.Column] = c.Value
-	}
-	var sets []string
-	set := func(all bool) {
-		for _, c := range r.after {
-			if of := t.columnAt(c.Column); of != nil && of.Generated {
-				continue
-			}
-			if before, had := old[c.Column]; all || !had || before != c.Value {
-				text, _ := value(c)
-				sets = append(sets, quoteName(t.columnName(c.Column))+" = "+text)
-			}
-		}
-	}
-
-	if set(false); len(sets) == 0 {
-		set(true) // no value differs, because mysqlbinlog's rounding hid the change; set all columns
-	}
-	return fmt.Sprintf("UPDATE %s SET %s WHERE %s LIMIT 1;", name, strings.Join(sets, ", "), t.whereClause(r.before)), roundedColumns
+	return fmt.Sprintf("UPDATE %s SET %s WHERE %s LIMIT 1;", name, strings.Join(sets, ", "), t.rowCondition(r.before))
 }
 
-// whereClause returns an SQL condition that matches a row image in all columns that can be compared
-// exactly.
-func (t *namedTable) whereClause(image []ColumnValue) string {
-	var all []string
-	for _, c := range image {
-		text, exact := c.Value.sqlLiteral(t.columnAt(c.Column))
-		if !exact {
-			continue
-		}
-		if c.Value.hasType("JSON") && c.Value.format == notationText {
-			text = "CAST(" + text + " AS JSON)"
-		}
-		all = append(all, quoteName(t.columnName(c.Column))+" <=> "+text)
+// rowCondition returns an SQL condition that finds exactly this row, by its primary key if it has one.
+func (t *namedTable) rowCondition(image []ColumnValue) string {
+	if key, ok := t.primaryKeyCondition(image); ok {
+		return key + " AND " + t.rowImageCondition(image)
 	}
-	if len(all) == 0 {
-		return "FALSE"
-	}
-	return strings.Join(all, " AND ")
+	return t.rowImageCondition(image)
 }

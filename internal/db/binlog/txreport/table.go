@@ -97,11 +97,6 @@ func (t *namedTable) whyCannotUndo(r rowChange) string {
 		return "that table has no primary key, so the changed row cannot be identified"
 	}
 
-	for _, c := range t.Columns {
-		if c.InPrimaryKey && (c.Type == "float" || c.Type == "uuid") {
-			return fmt.Sprintf("its primary key has the type %s, which is not decoded exactly", strings.ToUpper(c.Type))
-		}
-	}
 	for _, f := range t.CascadingKeys {
 		switch {
 		case r.op == Delete && f.OnDelete != "":

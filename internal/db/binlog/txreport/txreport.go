@@ -4,7 +4,7 @@
 //
 // It streams the output of the server's own decoder (mariadb-binlog or mysqlbinlog), so memory use
 // does not grow with the size of a log or a transaction. It never modifies a server and does not
-// decide what happens to the transactions. If a value is unreadable or only approximate, every
+// decide what happens to the transactions. If a value is unreadable or too long, every
 // affected file says so.
 package txreport
 

@@ -24,7 +24,7 @@ func (j ReportJob) PlanUndo(ctx context.Context) (UndoPlan, error) {
 	c, err := j.readChanges(ctx, r)
 	plan := UndoPlan{UndoInfo: c.summary.UndoInfo}
 	if err == nil {
-		plan.Rows, plan.Later = r.rows, c.later.gtids
+		plan.Rows, plan.Later = r.finishRows(), c.later.gtids
 	}
 	switch {
 	case plan.Blocker != "":
