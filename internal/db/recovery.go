@@ -47,6 +47,7 @@ type Column struct {
 	Name         string
 	Type         string // information_schema's data_type: int, varchar, uuid …
 	Charset      string // character set of a text column; otherwise empty
+	Members      string // the whole type of an ENUM or SET, such as enum('a','b'); otherwise empty
 	Unsigned     bool
 	Generated    bool // the value is computed and cannot be assigned
 	InPrimaryKey bool // the column is part of the primary key

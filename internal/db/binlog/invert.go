@@ -15,6 +15,7 @@ var inverseRowEvents = map[EventType]EventType{23: 25, 24: 24, 25: 23, 30: 32, 3
 const (
 	flagStatementEnd       = 1
 	flagNoForeignKeyChecks = 2
+	flagNoUniqueChecks     = 4
 )
 
 // HasChecksums reports whether the events after a format description event end with a checksum.
@@ -51,11 +52,17 @@ func (t *TableMap) InvertRowEvent(event []byte, hasChecksum bool) ([]byte, error
 	out = append(out, slices.Concat(parts...)...)
 
 	out[KindOffset] = byte(inverseRowEvents[kind])
-	binary.LittleEndian.PutUint32(out[LengthOffset:], uint32(len(out)+trailer))
-	if hasChecksum {
-		out = binary.LittleEndian.AppendUint32(out, crc32.ChecksumIEEE(out))
+	return finishEvent(out, hasChecksum), nil
+}
+
+// finishEvent sets the length of an edited event, and appends its checksum.
+func finishEvent(event []byte, hasChecksum bool) []byte {
+	if !hasChecksum {
+		binary.LittleEndian.PutUint32(event[LengthOffset:], uint32(len(event)))
+		return event
 	}
-	return out, nil
+	binary.LittleEndian.PutUint32(event[LengthOffset:], uint32(len(event)+crc32.Size))
+	return binary.LittleEndian.AppendUint32(event, crc32.ChecksumIEEE(event))
 }
 
 // splitFullImages splits the rest of a row event into its column list and its row images. It fails

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 )
 
 // partialUpdateRows is MySQL's update event in which a JSON value can be a list of edits.
@@ -25,6 +26,25 @@ type Cell struct {
 // RowChange is one row of a row event. An insert has no Before image, and a delete no After image.
 type RowChange struct {
 	Before, After []Cell
+
+	tableMap, eventStart, images []byte // eventStart is the row event up to its first row
+	hasChecksum                  bool
+}
+
+// Events returns the table map event and a row event, which together are a statement that changes only
+// this row. Unique keys are checked even if the original session had disabled that.
+func (r RowChange) Events() []byte {
+	event := slices.Concat(r.eventStart, r.images)
+	flags := &event[HeaderLength+tableIDLength]
+	*flags = *flags&^flagNoUniqueChecks | flagStatementEnd
+	return slices.Concat(r.tableMap, finishEvent(event, r.hasChecksum))
+}
+
+// ParseTableMapEvent parses a whole table map event, and keeps it for RowChange.Events.
+func ParseTableMapEvent(event []byte) *TableMap {
+	t := ParseTableMap(event[HeaderLength:])
+	t.event = event
+	return t
 }
 
 var errIncompleteRowEvent = errors.New("a row event is incomplete")
@@ -46,9 +66,10 @@ func (t *TableMap) ForEachRow(event []byte, hasChecksum bool, visit func(RowChan
 	if !ok {
 		return errors.New("a column has an unknown type")
 	}
+	eventStart := event[:len(event)-len(c.unread)]
 	for len(c.unread) > 0 {
 		start := c.unread
-		var row RowChange
+		row := RowChange{tableMap: t.event, eventStart: eventStart, hasChecksum: hasChecksum}
 		if !kind.InsertsRows() {
 			row.Before = t.readCells(c, present[0], nil)
 		}
@@ -62,6 +83,7 @@ func (t *TableMap) ForEachRow(event []byte, hasChecksum bool, visit func(RowChan
 		if c.truncated || len(c.unread) == len(start) {
 			break
 		}
+		row.images = start[:len(start)-len(c.unread)]
 		if err := visit(row); err != nil || len(c.unread) == 0 {
 			return err
 		}

@@ -37,6 +37,7 @@ type TableMap struct {
 	TypeCodes     []byte
 	metadata      [][]byte     // the type parameters of each column
 	columns       []columnSize // nil if a column type is unknown
+	event         []byte       // the whole event; only ParseTableMapEvent sets it
 }
 
 const tableIDLength = 6

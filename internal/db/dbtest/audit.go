@@ -55,13 +55,14 @@ func testAuditor(t *testing.T, n *testNode) {
 	if flavor.IsMySQL57(n.observe().Server.Version) {
 		defaultValue = "2"
 	}
-	n.Exec(t, "CREATE TABLE app.`a``b` (id BIGINT UNSIGNED, v VARCHAR(10) CHARACTER SET latin1, w INT AS (id + 1) STORED, x INT AS (id + 2) VIRTUAL, d INT DEFAULT "+defaultValue+", k INT, PRIMARY KEY (k, id)) ENGINE=InnoDB",
+	n.Exec(t, "CREATE TABLE app.`a``b` (id BIGINT UNSIGNED, v VARCHAR(10) CHARACTER SET latin1, w INT AS (id + 1) STORED, x INT AS (id + 2) VIRTUAL, d INT DEFAULT "+defaultValue+", k INT, e ENUM('a') CHARACTER SET ascii, PRIMARY KEY (k, id)) ENGINE=InnoDB",
 		"INSERT INTO app.`a``b` (id, v, k) VALUES (1, 'x', 2)")
 	got, err := n.db.DescribeTable(testContext(t), "app", "a`b")
 	want := []db.Column{
 		{Name: "id", Type: "bigint", Unsigned: true, InPrimaryKey: true}, {Name: "v", Type: "varchar", Charset: "latin1"},
 		{Name: "w", Type: "int", Generated: true},
 		{Name: "x", Type: "int", Generated: true}, {Name: "d", Type: "int"}, {Name: "k", Type: "int", InPrimaryKey: true},
+		{Name: "e", Type: "enum", Charset: "ascii", Members: "enum('a')"},
 	}
 	if err != nil || got.Engine != "InnoDB" || !slices.Equal(got.Columns, want) {
 		t.Errorf("%+v, %v; want %+v", got, err, want)

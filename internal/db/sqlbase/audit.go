@@ -73,8 +73,12 @@ func (s *Server) describeColumns(ctx context.Context, database, table string) (t
 		for _, row := range got {
 			t.Engine, t.SystemVersioned = row["engine"], row["kind"] == "SYSTEM VERSIONED"
 			extra := strings.ToUpper(row["extra"])
+			members := ""
+			if row["type"] == "enum" || row["type"] == "set" {
+				members = row["whole"]
+			}
 			t.Columns = append(t.Columns, db.Column{
-				Name: row["name"], Type: strings.ToLower(row["type"]), Charset: row["charset"],
+				Name: row["name"], Type: strings.ToLower(row["type"]), Charset: row["charset"], Members: members,
 				Unsigned:     strings.Contains(strings.ToLower(row["whole"]), "unsigned"),
 				Generated:    strings.Contains(extra, "VIRTUAL GENERATED") || strings.Contains(extra, "STORED GENERATED"),
 				InPrimaryKey: row["part"] == "PRI",

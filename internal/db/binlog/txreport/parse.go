@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/flavor"
+	"github.com/baton-db/baton/internal/db/binlog"
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
@@ -33,6 +36,9 @@ type (
 		before, after   []ColumnValue
 		truncated       bool // a value was too long or unreadable and is incomplete
 		hasSpatialValue bool
+
+		source            binlog.RowChange
+		formatDescription []byte // the event that a server needs before it applies source
 	}
 	// loggedStatement is a statement that was logged as text: DDL, or DML in statement format.
 	loggedStatement struct {
@@ -70,13 +76,14 @@ type parser struct {
 	visitSkippedRow     func(database string) // called for each row event that is not parsed; may be nil
 
 	eventState
-	pos           uint64 // offset of the current event
-	eventTime     time.Time
-	gtidPos       uint64 // offset of the last GTID event
-	db            string // default database, which mysqlbinlog prints when it changes
-	settings      []string
-	stmt          *bytes.Buffer // the statement that is being parsed
-	stmtTruncated bool
+	pos             uint64 // offset of the current event
+	eventTime       time.Time
+	gtidPos         uint64 // offset of the last GTID event
+	db              string // default database, which mysqlbinlog prints when it changes
+	settings        []string
+	sessionSettings []string      // the settings that mysqlbinlog prints only when they change
+	stmt            *bytes.Buffer // the statement that is being parsed
+	stmtTruncated   bool
 }
 
 // parse parses the whole input and calls visitItem for each item.
@@ -257,6 +264,8 @@ func (p *parser) parseStatementLine(line []byte, truncated bool) error {
 		if s, ok := parseSettingLine(line); ok {
 			if name, is := parseUseStatement(s); is {
 				p.db = name
+			} else if strings.Contains(s, "SET @@session.") || strings.HasPrefix(s, `/*!\C `) {
+				p.rememberSessionSetting(s)
 			} else if len(p.settings) < 100 {
 				p.settings = append(p.settings, s)
 			}
@@ -277,9 +286,20 @@ func (p *parser) parseStatementLine(line []byte, truncated bool) error {
 	return nil
 }
 
+// settingValuePattern matches the values in a SET statement or in the client's character set command.
+var settingValuePattern = regexp.MustCompile(`=[^,]*|\\C \w+`)
+
+// rememberSessionSetting keeps a setting for all later statements, until the same variables are set again.
+func (p *parser) rememberSessionSetting(s string) {
+	names := settingValuePattern.ReplaceAllString(s, "")
+	p.sessionSettings = append(slices.DeleteFunc(p.sessionSettings, func(old string) bool {
+		return settingValuePattern.ReplaceAllString(old, "") == names
+	}), s)
+}
+
 func (p *parser) endStatement() error {
 	sql := strings.TrimSpace(p.stmt.String())
-	s := loggedStatement{sql: sql, database: p.db, settings: p.settings, truncated: p.stmtTruncated}
+	s := loggedStatement{sql: sql, database: p.db, settings: slices.Concat(p.sessionSettings, p.settings), truncated: p.stmtTruncated}
 	p.stmt, p.stmtTruncated, p.settings = nil, false, nil
 	switch strings.ToUpper(sql) {
 	case "":

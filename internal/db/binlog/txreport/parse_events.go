@@ -58,7 +58,7 @@ func (p *parser) parseEventLine(line []byte) error {
 		if p.tableMaps == nil {
 			p.tableMaps = map[uint64]*binlog.TableMap{}
 		}
-		p.tableMaps[binlog.TableID(body)] = binlog.ParseTableMap(body)
+		p.tableMaps[binlog.TableID(body)] = binlog.ParseTableMapEvent(event)
 	case binlog.RowsQuery, binlog.AnnotateRows: // the original statement, as a comment
 	default:
 		return p.parseRowEvent(h, event)
@@ -99,6 +99,7 @@ func (p *parser) parseRowEvent(h binlog.Header, event []byte) error {
 	var visitErr error
 	err := table.ForEachRow(event, binlog.HasChecksums(p.formatDescription), func(row binlog.RowChange) error {
 		r := change
+		r.source, r.formatDescription = row, p.formatDescription
 		r.before, r.after = r.decodeImage(row.Before), r.decodeImage(row.After)
 		visitErr = p.visitItem(r)
 		return visitErr

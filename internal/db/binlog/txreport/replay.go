@@ -1,37 +1,65 @@
 package txreport
 
 import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/base64"
 	"fmt"
+	"io"
+	"slices"
 	"strings"
 
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// statementDelimiter terminates a statement that may contain semicolons.
-const statementDelimiter = "/*!*/"
+// replayWriter writes the replay script. The script applies each row as its original event, so that
+// no trigger or default changes it, and checks the row before and after.
+//
+// A client may continue after an error, as `mysql --force` does. The script therefore counts the checks
+// that have passed in @baton_passed, which is 0 only between successful transactions. The session is
+// read-only unless a transaction's preconditions have passed, and commits only if all checks have.
+type replayWriter struct {
+	job    ReportJob
+	script *outputFile
+	body   *outputFile // the current transaction's changes, which must follow its preconditions
 
-// assertOneRowSQL aborts the replay script and its transaction unless the previous statement
-// changed exactly one row. The check fails if the row was modified after the errant transaction, or
-// if the script has already run. To raise the error, it uses a subquery that returns two rows; the
-// server evaluates the subquery only if the check fails. It uses SET because a DO statement would
-// not report the error.
-const assertOneRowSQL = "SET @baton_as_before = (SELECT CASE ROW_COUNT() WHEN 1 THEN 0 ELSE (SELECT 1 UNION SELECT 2) END);"
+	current     replayedTransaction
+	keylessRows map[[sha256.Size]byte]bool // the rows without a key that the script has written
+}
 
-func (w *reportWriter) writeReplayHeader() {
+// replayedTransaction is what a replayWriter has learned about the current transaction.
+type replayedTransaction struct {
+	checks            int
+	tables            []*namedTable
+	formatDescription []byte
+	refusal           string   // why the transaction cannot be replayed
+	risks             []string // the effects that no check covers, which the operator must accept
+}
+
+const (
+	resetSessionSQL = "/*!\\C utf8mb4 */;\nSET NAMES utf8mb4;\nSET SESSION sql_mode = '', time_zone = '+00:00', timestamp = DEFAULT, foreign_key_checks = 1, unique_checks = 1;\n"
+	// noErrorSQL is true if the previous statement succeeded.
+	noErrorSQL = "@@error_count = 0"
+	// statementDelimiter terminates a statement that may contain semicolons.
+	statementDelimiter = "/*!*/;"
+	maxKeylessRows     = 100_000
+)
+
+func (w *replayWriter) writeHeader() {
 	j := w.job
-	w.replayFile.printf(`-- This script replays transactions that %s has and the primary %s lacks.
+	w.script.printf(`-- This script replays transactions that %s has and the primary %s lacks.
 -- Read %s first. It is your decision whether to run the script.
 --
---   %s < %s     on the primary, with an account that can write to these tables
+--   %s --binary-mode < %s     on the primary, with an administrator's account
 --
--- Each transaction is applied atomically, and only if its rows are unchanged on the
--- primary. The first conflict stops the script with an error such as "Subquery returns
--- more than 1 row" or "Duplicate entry". Earlier transactions stay committed.
--- Remove or edit the statements that you do not want to run.
+-- Each transaction is applied exactly and atomically, and only if its rows are unchanged
+-- on the primary. Triggers do not run again. After the first error, the script changes
+-- nothing more. Earlier transactions stay committed. A failed check appears as
+-- "Variable 'sql_mode' can't be set to the value of 'Baton: REASON'".
+-- To skip a transaction, delete everything from its "-- transaction" line to the next one.
 
-SET NAMES utf8mb4;
-SET SESSION sql_mode = '', time_zone = '+00:00';
-`, sanitizeForComment(string(j.Node)), sanitizeForComment(string(j.Primary)), ReportFile, clientProgram(j.Flavor), ReplayFile)
+%sSET autocommit = 0, @baton_passed = 0;
+`, sanitizeForComment(string(j.Node)), sanitizeForComment(string(j.Primary)), ReportFile, clientProgram(j.Flavor), ReplayFile, resetSessionSQL)
 }
 
 func clientProgram(flavorName string) string {
@@ -47,74 +75,168 @@ func sanitizeForComment(s string) string {
 	return strings.Join(strings.Fields(replaceControlChars(s)), " ")
 }
 
-func (w *reportWriter) writeReplayTransactionStart(t *transaction) {
-	w.replayFile.printf("\n-- %s  %s  acknowledged: %s\n", t.id, formatRFC3339(t.loggedAt), t.ackStatus)
-	w.inTransaction = false
-}
-
-// writeStartTransactionOnce writes START TRANSACTION before the first row. DDL statements are not
-// wrapped in a transaction.
-func (w *reportWriter) writeStartTransactionOnce() {
-	if !w.inTransaction {
-		w.replayFile.printf("START TRANSACTION;\n")
-		w.inTransaction = true
+// writeChecks adds checks to the current transaction's changes.
+func (w *replayWriter) writeChecks(checks ...replayCheck) {
+	for _, c := range checks {
+		w.body.printf("%s", c.countingSQL())
+		w.current.checks++
 	}
 }
 
-func (w *reportWriter) writeReplayRow(t *transaction, tbl *namedTable, r rowChange) {
-	f := w.replayFile
-	sql := tbl.rowChangeSQL(r)
-	switch {
-	case r.database == batonSchema:
-		f.printf("-- skipped Baton's own row in %s.%s, which must not be replayed\n", sanitizeForComment(r.database), sanitizeForComment(r.table))
-		return
-	case r.truncated:
-		f.printf("-- OMITTED: a row of %s.%s has a value that is too long for this file or cannot be printed; see %s/%s\n", sanitizeForComment(r.database), sanitizeForComment(r.table), SavedBinlogDir, t.file)
-		return
-	case !tbl.hasColumnNames(r):
-		f.printf("-- NOT EXECUTABLE because the column names are unknown: %s\n", sql)
+func (w *replayWriter) addRisk(risk string) {
+	if risk != "" && !slices.Contains(w.current.risks, risk) {
+		w.current.risks = append(w.current.risks, risk)
+	}
+}
+
+func (w *replayWriter) addRow(t *transaction, tbl *namedTable, r rowChange) {
+	if r.database == batonSchema || w.current.refusal != "" {
 		return
 	}
+	if w.current.refusal = tbl.whyCannotReplay(r); w.current.refusal != "" {
+		return
+	}
+	name := tbl.displayName()
+	if !tbl.hasFullImages(r) {
+		w.addRisk("the row images of " + name + " are not full (binlog_row_image), so newer values can be overwritten")
+	}
+	w.addRisk(tbl.describeUnloggedCascade(r))
+	if !slices.ContainsFunc(w.current.tables, func(o *namedTable) bool { return o.database == tbl.database && o.name == tbl.name }) {
+		w.current.tables = append(w.current.tables, tbl)
+	}
+	w.current.formatDescription = r.formatDescription
 
-	w.writeStartTransactionOnce()
-	f.printf("%s\n", sql)
+	after := overlayImage(r.before, r.after)
+	_, hasKey := tbl.primaryKeyCondition(after)
+	isNewKeylessRow := !hasKey && r.op != Delete && w.addKeylessRow(name+tbl.rowCondition(after))
+	w.body.printf("-- %s\n", sanitizeForComment(tbl.describeChange(r)))
 	if r.op != Insert {
-		f.printf("%s\n", assertOneRowSQL)
+		w.writeChecks(replayCheck{tbl.countRowsSQL(r.before) + " > 0", t.id + ": a row of " + name + " has changed"})
+	} else if isNewKeylessRow { // no duplicate key would stop a second run of the script
+		w.writeChecks(replayCheck{tbl.countRowsSQL(after) + " = 0", t.id + ": " + name + " already has an identical row"})
+	}
+	writeBinlogStatement(w.body, r.source.Events())
+	failure := t.id + ": a row of " + name + " was not changed as logged"
+	w.writeChecks(replayCheck{noErrorSQL, failure})
+	if r.op != Delete {
+		w.writeChecks(replayCheck{tbl.countRowsSQL(after) + " > 0", failure})
+	} else if hasKey {
+		w.writeChecks(replayCheck{tbl.countRowsSQL(r.before) + " = 0", failure})
 	}
 }
 
-func (w *reportWriter) writeReplayStatement(s loggedStatement) {
-	f := w.replayFile
-	if s.truncated {
-		f.printf("-- OMITTED: a statement is too long for this file: %s\n", shortenText(s.sql))
+// addKeylessRow records a row without a key, and reports whether the script writes it for the first time.
+func (w *replayWriter) addKeylessRow(row string) bool {
+	id := sha256.Sum256([]byte(row))
+	isNew := !w.keylessRows[id]
+	if len(w.keylessRows) < maxKeylessRows {
+		w.keylessRows[id] = true
+	}
+	return isNew
+}
+
+func writeBinlogStatement(f *outputFile, events []byte) {
+	f.printf("BINLOG '%s';\n", base64.StdEncoding.EncodeToString(events))
+}
+
+func (w *replayWriter) addStatement(t *transaction, s loggedStatement) {
+	if w.current.refusal != "" {
 		return
+	}
+	if w.current.refusal = s.whyCannotReplay(t); w.current.refusal != "" {
+		return
+	}
+	if s.mayOverwriteData() {
+		w.addRisk("a statement is logged as text, so it runs on the current data and can overwrite newer values")
 	}
 	if s.database != "" {
-		f.printf("USE %s;\n", quoteName(s.database))
+		w.body.printf("USE %s;\n", quoteName(s.database))
+		w.writeChecks(replayCheck{"DATABASE() = " + quoteString(s.database), "the database " + s.database + " is missing"})
+		if !t.hasBegin { // DDL cannot be rolled back, so it must not run in another database
+			w.body.printf("%s", conditionalSQL("NOT (DATABASE() <=> "+quoteString(s.database)+")", "SET SESSION TRANSACTION READ ONLY"))
+		}
 	}
-	f.printf("DELIMITER %s;\n", statementDelimiter)
-	for _, c := range s.settings {
-		f.printf("%s%s;\n", c, statementDelimiter)
+	w.body.printf("DELIMITER %s\n", statementDelimiter)
+	for _, setting := range s.settings {
+		// Enabling autocommit would commit the changes so far.
+		w.body.printf("%s%s\n", strings.Replace(setting, "@@session.autocommit=1", "@@session.autocommit=0", 1), statementDelimiter)
 	}
-	f.printf("%s\n%s;\nDELIMITER ;\nSET SESSION sql_mode = '', time_zone = '+00:00', timestamp = DEFAULT;\nSET NAMES utf8mb4;\n", s.sql, statementDelimiter)
+	w.body.printf("%s\n%s\nDELIMITER ;\n", s.sql, statementDelimiter)
+	w.writeChecks(replayCheck{noErrorSQL, t.id + ": a statement failed"})
+	w.body.printf("%s", resetSessionSQL)
 }
 
-func (w *reportWriter) writeReplayTransactionEnd(t *transaction) {
-	f := w.replayFile
-	end := "COMMIT;"
-	switch {
-	case !t.isComplete():
-		end = "ROLLBACK; -- the transaction is incomplete in the binary log"
-	case t.rolledBack:
-		end = "ROLLBACK;"
+// endTransaction writes the current transaction to the script.
+func (w *replayWriter) endTransaction(t *transaction) error {
+	current, f := w.current, w.script
+	w.current = replayedTransaction{}
+	f.printf("\n-- transaction %s  %s  acknowledged: %s\n", t.id, formatRFC3339(t.loggedAt), t.ackStatus)
+	if refusal := cmp.Or(current.refusal, t.whyCannotReplay()); refusal != "" {
+		w.writeRefusal(t.id + " cannot be replayed: " + refusal)
+		return w.body.moveTo(io.Discard)
 	}
-	if w.inTransaction {
-		f.printf("%s\n", end)
-	} else if !t.isComplete() {
-		f.printf("-- the transaction is incomplete in the binary log\n")
+	if current.checks == 0 {
+		f.printf("-- nothing to replay\n")
+		return nil
 	}
+	total := w.writePreconditions(t, current) + current.checks
+	if err := w.body.moveTo(f); err != nil {
+		return err
+	}
+	f.printf("SET timestamp = DEFAULT;\n")
+	w.writeIfPassed(total, "COMMIT")
+	committed := replayCheck{fmt.Sprintf("%s AND @baton_passed = %d", noErrorSQL, total), t.id + " failed or was skipped"}
+	f.printf("SET %s, @baton_passed = 0;\nROLLBACK;\n", committed.assignmentSQL())
+	return nil
 }
 
-func (w *reportWriter) writeReplayFooter(s Summary) {
-	w.replayFile.printf("\n-- end: %s\n", fmt.Sprint(s.Headline()))
+// writePreconditions writes the start of a transaction, and returns the value of @baton_passed after it.
+func (w *replayWriter) writePreconditions(t *transaction, current replayedTransaction) (passed int) {
+	f := w.script
+	checks := serverChecks(w.job.Flavor)
+	for _, risk := range current.risks {
+		f.printf("-- NOT CHECKED: %s\n", sanitizeForComment(risk))
+	}
+	if len(current.risks) > 0 {
+		f.printf("-- To replay this transaction anyway, change the 0 in the next line to 1.\nSET @baton_accept = 0;\n")
+		checks = append(checks, replayCheck{"@baton_accept = 1", t.id + " needs your review in the script: " + current.risks[0]})
+	}
+	for _, tbl := range current.tables {
+		checks = append(checks, tbl.definitionChecks()...)
+	}
+	f.printf("ROLLBACK;\nSET SESSION TRANSACTION READ ONLY;\nSET autocommit = 0, @baton_passed = IF(@baton_passed = 0, 1, NULL);\n")
+	if current.formatDescription != nil {
+		writeBinlogStatement(f, current.formatDescription)
+		if w.job.Flavor == flavor.MySQL { // after a format description, the server expects a GTID
+			f.printf("SET gtid_next = 'AUTOMATIC';\n")
+		}
+	}
+	for _, c := range checks {
+		f.printf("%s", c.countingSQL())
+	}
+	f.printf("ROLLBACK;\n")
+	w.writeIfPassed(1+len(checks), "SET SESSION TRANSACTION READ WRITE")
+	return 1 + len(checks)
+}
+
+// writeIfPassed writes a statement that runs only if @baton_passed has the given value.
+func (w *replayWriter) writeIfPassed(passed int, statement string) {
+	w.script.printf("%s", conditionalSQL(fmt.Sprint("@baton_passed = ", passed), statement))
+}
+
+// conditionalSQL runs a statement if the condition is true, and otherwise rolls back.
+func conditionalSQL(condition, statement string) string {
+	return fmt.Sprintf("SET @baton_sql = IF(%s, '%s', 'ROLLBACK'); PREPARE baton FROM @baton_sql; EXECUTE baton;\n", condition, statement)
+}
+
+// writeRefusal writes an error after which the script changes nothing.
+func (w *replayWriter) writeRefusal(why string) {
+	w.script.printf("SET @baton_passed = NULL;\nSET %s;\n", replayCheck{"FALSE", why}.assignmentSQL())
+}
+
+func (w *replayWriter) writeFooter(s Summary) {
+	w.script.printf("\n-- end: %s\nROLLBACK;\nSET SESSION TRANSACTION READ WRITE;\nSET autocommit = 1, foreign_key_checks = 1;\n", s.Headline())
+	if s.Transactions == 0 || !s.Missing.IsZero() {
+		w.writeRefusal("some transactions were not replayed because they are no longer in the binary logs")
+	}
 }

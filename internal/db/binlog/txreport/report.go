@@ -3,6 +3,7 @@ package txreport
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -78,6 +79,17 @@ func (w *reportWriter) writeTextRow(tbl *namedTable, r rowChange) {
 			f.printf("    %-20s →  %s\n", tbl.columnName(c.Column), displayValue(c.Value, tbl.columnAt(c.Column)))
 		}
 	}
+}
+
+// describeChange returns a row change in short form: its key and its new values.
+func (t *namedTable) describeChange(r rowChange) string {
+	parts := []string{strings.ToUpper(string(r.op)), t.displayName()}
+	for _, c := range overlayImage(r.before, r.after) {
+		if of := t.columnAt(c.Column); of != nil && (of.InPrimaryKey || !slices.Contains(r.before, c)) {
+			parts = append(parts, of.Name+"="+displayValue(c.Value, of))
+		}
+	}
+	return strings.Join(parts, " ")
 }
 
 // maxDisplayedValueBytes limits the length of a value in the text report. The other files contain

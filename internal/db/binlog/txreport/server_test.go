@@ -56,6 +56,8 @@ func TestReport_RealServersListErrantTransactions(t *testing.T) {
 			}{
 				{"replay script reproduces the changes", testReplay},
 				{"replay stops at a changed row", testReplayStopsAtChangedRow},
+				{"replay is exact or changes nothing", testReplayCases},
+				{"replay of random transactions", testReplayProperty},
 				{"rows are compared byte for byte", testRowStates},
 				{"undo blockers are reported", testUndoBlockers},
 				{"undo restores the rows and changes nothing else", testUndo},
@@ -104,12 +106,13 @@ func (s *testServer) toolPath(mariadb, mysql string) string {
 }
 
 // runClient runs a script with the server's command line client, as an operator would.
-func (s *testServer) runClient(script string) error {
+func (s *testServer) runClient(script string, options ...string) error {
 	cmd := exec.Command(s.toolPath("mariadb", "mysql"), "--no-defaults", "--user=root", "--socket="+s.Socket,
 		"--default-character-set=utf8mb4")
+	cmd.Args = append(cmd.Args, options...)
 	cmd.Stdin = strings.NewReader(script)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%w: %s", err, out)
+	if out, err := cmd.CombinedOutput(); err != nil || bytes.Contains(out, []byte("ERROR ")) { // --force exits with 0
+		return fmt.Errorf("%v: %s", err, out)
 	}
 	return nil
 }
@@ -147,7 +150,7 @@ func (s *testServer) jobSince(t testing.TB, since gtid.Set) ReportJob {
 // describeTable runs the same query as package db, which this package must not import.
 func (s *testServer) describeTable(ctx context.Context, database, table string) (t Table, err error) {
 	rows, err := s.root.QueryContext(ctx, `SELECT column_name, data_type, COALESCE(character_set_name, ''), column_type LIKE '%unsigned%',
-		extra LIKE '%STORED GENERATED%' OR extra LIKE '%VIRTUAL GENERATED%', column_key = 'PRI'
+		extra LIKE '%STORED GENERATED%' OR extra LIKE '%VIRTUAL GENERATED%', column_key = 'PRI', IF(data_type IN ('enum', 'set'), column_type, '')
 		FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER BY ordinal_position`, database, table)
 	if err != nil {
 		return t, err
@@ -155,13 +158,16 @@ func (s *testServer) describeTable(ctx context.Context, database, table string) 
 	defer rows.Close()
 	for rows.Next() {
 		var c Column
-		if err := rows.Scan(&c.Name, &c.Type, &c.Charset, &c.Unsigned, &c.Generated, &c.InPrimaryKey); err != nil {
+		if err := rows.Scan(&c.Name, &c.Type, &c.Charset, &c.Unsigned, &c.Generated, &c.InPrimaryKey, &c.Members); err != nil {
 			return t, err
 		}
 		t.Columns = append(t.Columns, c)
 	}
 
-	t.Engine = "InnoDB" // all tables in these tests use InnoDB
+	t.Engine = "InnoDB" // for any other table, the replay script's own check must fail
+	if table == "parent" {
+		t.CascadingKeys = []CascadingForeignKey{{Table: "app.child", OnDelete: "CASCADE"}}
+	}
 	return t, rows.Err()
 }
 
@@ -284,8 +290,8 @@ func testReplay(t *testing.T, p serverPair) {
 	if err := primary.runClient(readReportFile(t, dir, ReplayFile)); err != nil {
 		t.Fatalf("%v\n%s", err, readReportFile(t, dir, ReplayFile))
 	}
-	if got, want := primary.checksums(t), lost.checksums(t); got != want {
-		t.Errorf("checksums after the replay are %s, want %s\n%s", got, want, readReportFile(t, dir, ReplayFile))
+	if got, want := primary.dump(t), lost.dump(t); got != want {
+		t.Errorf("the rows after the replay are %s, want %s\n%s", got, want, readReportFile(t, dir, ReplayFile))
 	}
 	if err := primary.runClient(readReportFile(t, dir, ReplayFile)); err == nil {
 		t.Error("the replay script succeeded a second time")
@@ -485,7 +491,7 @@ func testReplayStatements(t *testing.T, p serverPair) {
 	if sum.Transactions != 4 || sum.Statements != 3 || sum.Incomplete != 0 {
 		t.Errorf("%+v", sum)
 	}
-	primary.mustRun(t, readReportFile(t, dir, ReplayFile))
+	primary.mustRun(t, acceptRisks(readReportFile(t, dir, ReplayFile)))
 	primary.WaitForValue(t, "1 a;b,2 c,3 d", "SELECT GROUP_CONCAT(CONCAT(id, ' ', v) ORDER BY id) FROM app.other")
 	primary.WaitForValue(t, "1", "SELECT COUNT(*) FROM information_schema.routines WHERE routine_schema = 'app'")
 }
@@ -517,7 +523,7 @@ func testTruncatedLog(t *testing.T, p serverPair) {
 			t.Errorf("log truncated at %d/16: the report does not mention the incomplete transaction: %+v", i, sum)
 		}
 		if sum.Incomplete == 1 && i > 8 && !strings.Contains(readReportFile(t, dir, ReplayFile),
-			"ROLLBACK; -- the transaction is incomplete") {
+			"cannot be replayed: it is incomplete") {
 			t.Errorf("log truncated at %d/16: the replay script would commit a partial transaction:\n%s", i, readReportFile(t, dir, ReplayFile))
 		}
 	}
@@ -583,7 +589,7 @@ func testUndecodableColumn(t *testing.T, p serverPair) {
 	before := p.diverged.executedGTIDs(t)
 	p.diverged.mustRun(t, "INSERT INTO app.files VALUES (1, REPEAT('x', 9 << 20))")
 	sum, dir := runReport(t, p.diverged.jobSince(t, before))
-	if len(sum.Findings) == 0 || !strings.Contains(readReportFile(t, dir, ReplayFile), "-- OMITTED:") ||
+	if len(sum.Findings) == 0 || !strings.Contains(readReportFile(t, dir, ReplayFile), "cannot be replayed: a value of app.files") ||
 		!strings.Contains(readReportFile(t, dir, TransactionsFile), `"cut":true`) {
 		t.Errorf("the undecodable value was not reported: %+v\n%s", sum, readReportFile(t, dir, ReplayFile))
 	}

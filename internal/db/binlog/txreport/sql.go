@@ -123,24 +123,6 @@ var stringEscaper = strings.NewReplacer(`'`, `\'`, `\`, `\\`, "\n", `\n`, "\r", 
 
 func quoteName(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 
-// rowChangeSQL returns a statement that applies a row change only if the row still has its old values.
-func (t *namedTable) rowChangeSQL(r rowChange) string {
-	name := quoteName(t.database) + "." + quoteName(t.name)
-	var sets []string
-	for _, c := range r.after {
-		if of := t.columnAt(c.Column); of == nil || !of.Generated {
-			sets = append(sets, quoteName(t.columnName(c.Column))+" = "+c.Value.sqlLiteral(of))
-		}
-	}
-	switch r.op {
-	case Insert:
-		return fmt.Sprintf("INSERT INTO %s SET %s;", name, strings.Join(sets, ", "))
-	case Delete:
-		return fmt.Sprintf("DELETE FROM %s WHERE %s LIMIT 1;", name, t.rowCondition(r.before))
-	}
-	return fmt.Sprintf("UPDATE %s SET %s WHERE %s LIMIT 1;", name, strings.Join(sets, ", "), t.rowCondition(r.before))
-}
-
 // rowCondition returns an SQL condition that finds exactly this row, by its primary key if it has one.
 func (t *namedTable) rowCondition(image []ColumnValue) string {
 	if key, ok := t.primaryKeyCondition(image); ok {

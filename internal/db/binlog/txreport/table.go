@@ -22,6 +22,7 @@ type Column struct {
 	Name         string
 	Type         string // information_schema's DATA_TYPE: int, varchar, uuid …
 	Charset      string // character set of a text column; otherwise empty
+	Members      string // the whole type of an ENUM or SET, such as enum('a','b'); otherwise empty
 	Unsigned     bool
 	Generated    bool
 	InPrimaryKey bool // the column is part of the primary key
@@ -42,6 +43,8 @@ type namedTable struct {
 	database, name string
 	Table
 }
+
+func (t *namedTable) displayName() string { return t.database + "." + t.name }
 
 // columnAt returns the definition of column n, counted from 1, or nil if it is unknown.
 func (t *namedTable) columnAt(n int) *Column {
@@ -96,7 +99,11 @@ func (t *namedTable) whyCannotUndo(r rowChange) string {
 	case !slices.ContainsFunc(t.Columns, func(c Column) bool { return c.InPrimaryKey }):
 		return "that table has no primary key, so the changed row cannot be identified"
 	}
+	return t.describeUnloggedCascade(r)
+}
 
+// describeUnloggedCascade names a foreign key action that a row change can cause, or returns "".
+func (t *namedTable) describeUnloggedCascade(r rowChange) string {
 	for _, f := range t.CascadingKeys {
 		switch {
 		case r.op == Delete && f.OnDelete != "":

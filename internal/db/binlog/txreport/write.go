@@ -2,10 +2,12 @@ package txreport
 
 import (
 	"bufio"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 )
@@ -13,14 +15,13 @@ import (
 // reportWriter is a transactionSink that writes all files of one report in a single pass over the
 // transactions.
 type reportWriter struct {
-	job        ReportJob
-	dir        string
-	textFile   *outputFile // the report body; the header is known only at the end
-	replayFile *outputFile
-	jsonFile   *outputFile
+	job      ReportJob
+	dir      string
+	textFile *outputFile // the report body; the header is known only at the end
+	replay   replayWriter
+	jsonFile *outputFile
 
 	transactionCount, changeCount int // number of entries written to the JSON file
-	inTransaction                 bool
 }
 
 // outputFile is a buffered file that remembers its first write error.
@@ -30,7 +31,7 @@ type outputFile struct {
 }
 
 func createOutputFile(dir, name string) (*outputFile, error) {
-	f, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR|os.O_APPEND|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -46,11 +47,26 @@ func (f *outputFile) syncAndClose() error {
 	return err
 }
 
-const reportBodyFile = "report.body"
+// moveTo copies the file's contents to w, and empties the file.
+func (f *outputFile) moveTo(w io.Writer) error {
+	if err := f.Flush(); err != nil {
+		return err
+	}
+	if _, err := io.Copy(w, io.NewSectionReader(f.file, 0, math.MaxInt64)); err != nil {
+		return err
+	}
+	return f.file.Truncate(0)
+}
+
+// The temporary files of a report.
+const (
+	reportBodyFile = "report.body"
+	replayBodyFile = "replay.body"
+)
 
 func newReportWriter(j ReportJob, dir string) (*reportWriter, error) {
-	w := &reportWriter{job: j, dir: dir}
-	for name, into := range map[string]**outputFile{reportBodyFile: &w.textFile, ReplayFile: &w.replayFile, TransactionsFile: &w.jsonFile} {
+	w := &reportWriter{job: j, dir: dir, replay: replayWriter{job: j, keylessRows: map[[sha256.Size]byte]bool{}}}
+	for name, into := range map[string]**outputFile{reportBodyFile: &w.textFile, ReplayFile: &w.replay.script, replayBodyFile: &w.replay.body, TransactionsFile: &w.jsonFile} {
 		f, err := createOutputFile(dir, name)
 		if err != nil {
 			w.closeFiles()
@@ -58,14 +74,14 @@ func newReportWriter(j ReportJob, dir string) (*reportWriter, error) {
 		}
 		*into = f
 	}
-	w.writeReplayHeader()
+	w.replay.writeHeader()
 	w.writeJSONHeader()
 	return w, nil
 }
 
 // closeFiles closes the files that are still open after an error.
 func (w *reportWriter) closeFiles() {
-	for _, f := range []*outputFile{w.textFile, w.replayFile, w.jsonFile} {
+	for _, f := range []*outputFile{w.textFile, w.replay.script, w.replay.body, w.jsonFile} {
 		if f != nil && f.file != nil {
 			_ = f.file.Close()
 		}
@@ -74,35 +90,36 @@ func (w *reportWriter) closeFiles() {
 
 func (w *reportWriter) beginTransaction(t *transaction) error {
 	w.writeTextTransactionStart(t)
-	w.writeReplayTransactionStart(t)
 	w.writeJSONTransactionStart(t)
 	return w.firstError()
 }
 
 func (w *reportWriter) addRow(t *transaction, tbl *namedTable, r rowChange) error {
 	w.writeTextRow(tbl, r)
-	w.writeReplayRow(t, tbl, r)
+	w.replay.addRow(t, tbl, r)
 	w.writeJSONRow(tbl, r)
 	return w.firstError()
 }
 
 func (w *reportWriter) addStatement(t *transaction, s loggedStatement) error {
 	w.writeTextStatement(s)
-	w.writeReplayStatement(s)
+	w.replay.addStatement(t, s)
 	w.writeJSONStatement(s)
 	return w.firstError()
 }
 
 func (w *reportWriter) endTransaction(t *transaction) error {
 	w.writeTextTransactionEnd(t)
-	w.writeReplayTransactionEnd(t)
+	if err := w.replay.endTransaction(t); err != nil {
+		return fmt.Errorf("write %s: %w", ReplayFile, err)
+	}
 	w.writeJSONTransactionEnd(t)
 	return w.firstError()
 }
 
 // firstError returns the first write error of any file. A bufio.Writer remembers its error.
 func (w *reportWriter) firstError() error {
-	for _, f := range []*outputFile{w.textFile, w.replayFile, w.jsonFile} {
+	for _, f := range []*outputFile{w.textFile, w.replay.script, w.replay.body, w.jsonFile} {
 		if _, err := f.Write(nil); err != nil {
 			return fmt.Errorf("write the report files: %w", err)
 		}
@@ -112,9 +129,10 @@ func (w *reportWriter) firstError() error {
 
 // finish writes the parts that need the final summary, and closes the files.
 func (w *reportWriter) finish(s Summary) error {
-	w.writeReplayFooter(s)
+	w.replay.writeFooter(s)
 	w.writeJSONFooter(s)
-	err := errors.Join(w.textFile.syncAndClose(), w.replayFile.syncAndClose(), w.jsonFile.syncAndClose(), w.assembleReport(s), w.writeSummary(s))
+	err := errors.Join(w.textFile.syncAndClose(), w.replay.script.syncAndClose(), w.jsonFile.syncAndClose(), w.assembleReport(s), w.writeSummary(s),
+		os.Remove(filepath.Join(w.dir, replayBodyFile)))
 	if err != nil {
 		return fmt.Errorf("finish the report files: %w", err)
 	}
