@@ -16,6 +16,7 @@ import (
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
 // updateErrantState starts the handling of this server's errant transactions. It saves their GTIDs
@@ -65,6 +66,7 @@ func errantReportToAPI(a errant.TransactionReport) api.LostReport {
 		Epoch: s.Epoch, GTIDs: s.Errant.String(),
 		Headline: s.Headline(), Transactions: s.Transactions, Rows: s.Rows, Statements: s.Statements,
 		Acknowledged: string(s.AckStatus()), AckWhy: s.AckReason, Findings: s.Findings, RewindBlocker: s.UndoInfo.Blocker,
+		ReplayWarning: s.ReplayWarning(),
 	}
 
 	if now, err := a.LastComparison(); err == nil {
@@ -133,8 +135,14 @@ func (a *hostInspector) OpenLostTransactionReport(_ context.Context, name string
 	if err != nil || wantTransactionsFile {
 		return f, err
 	}
+	report := errant.TransactionReport{Dir: dir}
+	_ = atomicfile.ReadJSON(filepath.Join(dir, txreport.SummaryFile), &report.Summary) // without a summary, the warning applies
+	warning := report.Summary.ReplayWarning()
+	if warning != "" {
+		warning = "WARNING: " + warning + "\n\n"
+	}
 	return struct {
 		io.Reader
 		io.Closer
-	}{io.MultiReader(f, strings.NewReader(errant.TransactionReport{Dir: dir}.ComparisonText())), f}, nil
+	}{io.MultiReader(strings.NewReader(warning), f, strings.NewReader(report.ComparisonText())), f}, nil
 }

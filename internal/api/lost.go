@@ -29,6 +29,8 @@ type LostReport struct {
 	// can be undone.
 	RewindBlocker string   `json:"in_the_way,omitempty"`
 	Findings      []string `json:"findings,omitempty"`
+	// ReplayWarning is set if an earlier version wrote the report, so that its replay.sql is unsafe.
+	ReplayWarning string `json:"replay_warning,omitempty"`
 }
 
 // RowComparison counts the rows that lost transactions changed, by their current state on the

@@ -76,6 +76,11 @@ func printLostTransactionReports(b *strings.Builder, all []api.LostReport) {
 	}
 
 	w.Flush()
+	for _, l := range all {
+		if l.ReplayWarning != "" {
+			fmt.Fprintf(b, "warning: report %s: %s\n", l.Name, StripControlChars(l.ReplayWarning))
+		}
+	}
 }
 
 // formatChangedRows says how many rows of a report have changed on the primary, and what was not

@@ -55,6 +55,7 @@ func TestErrantTransactions_AreReportedAndRewound(t *testing.T) {
 		len(all.Transactions) != lost.Transactions {
 		t.Errorf("the JSON report has %d transactions, want %d (error: %v)", len(all.Transactions), lost.Transactions, err)
 	}
+	checkEarlierReplayScriptGetsWarning(t, l, old, lost)
 	if _, err := os.Stat(filepath.Join(lost.Directory, txreport.ReplayFile)); err != nil {
 		t.Error(err)
 	}
@@ -236,6 +237,22 @@ func createDivergedPrimary(t *testing.T, l *lab.Lab, write func(old, primary str
 		t.Fatal(err)
 	}
 	return old, primary
+}
+
+// checkEarlierReplayScriptGetsWarning gives a report the summary of an earlier version, and then its own again.
+func checkEarlierReplayScriptGetsWarning(t *testing.T, l *lab.Lab, node string, lost api.LostReport) {
+	path := filepath.Join(lost.Directory, txreport.SummaryFile)
+	current, err := os.ReadFile(path)
+	noError(t, err)
+	for i, summary := range []string{strings.Replace(string(current), `"exact_replay": true,`, "", 1), string(current)} {
+		noError(t, os.WriteFile(path+".new", []byte(summary), 0o600))
+		noError(t, os.Rename(path+".new", path))
+		for _, args := range [][]string{{"lost"}, {"lost", lost.Name}} {
+			if out, want := mustRunBaton(t, l, node, args...), i == 0; strings.Contains(out, "an earlier version of Baton") != want {
+				t.Errorf("baton %v: want a warning: %t; got:\n%s", args, want, out)
+			}
+		}
+	}
 }
 
 // waitForLostReport waits until a node's report of lost transactions covers at least the given

@@ -53,7 +53,19 @@ type Summary struct {
 	// Findings lists warnings about the completeness of the report.
 	Findings []string `json:"findings,omitempty"`
 
+	// HasExactReplay is false in the reports of earlier versions, whose replay script can write wrong data.
+	HasExactReplay bool `json:"exact_replay,omitempty"`
+
 	UndoInfo UndoInfo `json:"undo"`
+}
+
+// ReplayWarning returns a warning if the report's replay script is unsafe, and otherwise "".
+func (s Summary) ReplayWarning() string {
+	if s.HasExactReplay || s.ChangesNoData() || s.ChangesOnlyBatonSchema() {
+		return ""
+	}
+	return "an earlier version of Baton wrote this report's " + ReplayFile + ", which can commit part of a transaction, run triggers again, " +
+		"write wrong values or overwrite newer rows. Check each statement against the primary and the saved binary logs before you run it"
 }
 
 // TableRowCounts counts the changed rows of one table.
@@ -128,7 +140,7 @@ func pluralize(n int, noun string) string {
 
 func newSummary(j ReportJob) Summary {
 	return Summary{SchemaVersion: SchemaVersion, Cluster: j.Cluster, Node: j.Node, Primary: j.Primary, Epoch: j.Epoch, Flavor: j.Flavor,
-		At: formatRFC3339(j.At), Errant: j.ErrantGTIDs, AckReason: j.AckReason, DroppedByRecovery: j.DroppedByRecovery}
+		At: formatRFC3339(j.At), Errant: j.ErrantGTIDs, AckReason: j.AckReason, DroppedByRecovery: j.DroppedByRecovery, HasExactReplay: true}
 }
 
 // addFindings adds warnings to Summary.Findings and skips duplicates.
