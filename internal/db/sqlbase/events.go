@@ -16,29 +16,22 @@ import (
 // therefore records the enabled events in Baton's schema, and the next primary reads them from
 // there. When the new primary runs ALTER EVENT … ENABLE, its replicas again store the event as
 // SLAVESIDE_DISABLED, and so does the old primary. Tested on MariaDB 10.11 and MySQL 9.7.
-
-type scheduledEvent struct{ schema, name, definer, status string }
+type scheduledEvent struct {
+	schema, name, definer, status string
+	charset, collation            string // character_set_client and collation_connection of the session that created it
+}
 
 func (e scheduledEvent) String() string { return e.schema + "." + e.name }
 
-// alterSQL returns a statement that changes only the status of the event. It repeats the definer,
-// because otherwise the current user would become the definer.
-func (e scheduledEvent) alterSQL(statusClause string) string {
-	user, host := e.definer, ""
-	if i := strings.LastIndexByte(e.definer, '@'); i >= 0 {
-		user, host = e.definer[:i], e.definer[i+1:]
-	}
-	return fmt.Sprintf("ALTER DEFINER=%s@%s EVENT %s.%s %s", QuoteIdentifier(user), QuoteIdentifier(host), QuoteIdentifier(e.schema), QuoteIdentifier(e.name), statusClause)
-}
-
 func listEvents(ctx context.Context, l *Connection) ([]scheduledEvent, error) {
-	got, err := l.Query(ctx, "SELECT event_schema AS s, event_name AS n, definer AS definer, status AS status FROM information_schema.events ORDER BY 1, 2")
+	got, err := l.Query(ctx, `SELECT event_schema AS s, event_name AS n, definer AS definer, status AS status,
+		character_set_client AS cs, collation_connection AS co FROM information_schema.events ORDER BY 1, 2`)
 	if err != nil {
 		return nil, fmt.Errorf("list scheduled events: %w", err)
 	}
 	var all []scheduledEvent
 	for _, row := range got {
-		all = append(all, scheduledEvent{row["s"], row["n"], row["definer"], row["status"]})
+		all = append(all, scheduledEvent{row["s"], row["n"], row["definer"], row["status"], row["cs"], row["co"]})
 	}
 	return all, nil
 }
@@ -141,13 +134,13 @@ func (s *Session) EnableScheduledEvents(ctx context.Context) (enabled, unknown [
 			case !known:
 				unknown = append(unknown, e.String())
 			case ran:
-				if err := s.Exec(ctx, e.alterSQL("ENABLE")); err != nil {
+				if err := s.setEventStatus(ctx, e, "ENABLE"); err != nil {
 					failed = append(failed, fmt.Errorf("enable event %s: %w", e, err))
 					continue
 				}
 				enabled = append(enabled, e.String())
 			default:
-				if err := s.Exec(ctx, e.alterSQL("DISABLE")); err != nil {
+				if err := s.setEventStatus(ctx, e, "DISABLE"); err != nil {
 					failed = append(failed, fmt.Errorf("set event %s to DISABLED: %w", e, err))
 				}
 			}
@@ -174,7 +167,7 @@ func (s *Session) DisableScheduledEvents(ctx context.Context) (disabled []string
 			if e.status != "ENABLED" {
 				continue
 			}
-			if err := s.Exec(ctx, e.alterSQL(s.server.dialect.DisableOnReplicaClause)); err != nil {
+			if err := s.setEventStatus(ctx, e, s.server.dialect.DisableOnReplicaClause); err != nil {
 				failed = append(failed, fmt.Errorf("disable event %s: %w", e, err))
 				continue
 			}

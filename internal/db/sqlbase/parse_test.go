@@ -62,8 +62,8 @@ func TestQuote_EscapesLiteralsAndIdentifiers(t *testing.T) {
 
 func TestSavedScheduledEventStates_MatchPrimary(t *testing.T) {
 	all := []scheduledEvent{
-		{"app", "new", "u@h", "ENABLED"}, {"app", "same", "u@h", "DISABLED"}, {"app", "off", "u@h", "DISABLED"},
-		{"app", "carried", "u@h", "SLAVESIDE_DISABLED"},
+		{schema: "app", name: "new", status: "ENABLED"}, {schema: "app", name: "same", status: "DISABLED"}, {schema: "app", name: "off", status: "DISABLED"},
+		{schema: "app", name: "carried", status: "SLAVESIDE_DISABLED"},
 	}
 	was := map[string]bool{"app.same": false, "app.off": true, "app.carried": true, "app.gone": true}
 	got := eventStateUpdateStatements(all, was)
@@ -77,7 +77,7 @@ func TestSavedScheduledEventStates_MatchPrimary(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	odd := scheduledEvent{schema: "a`p", name: "e", definer: "some@one@h", status: "ENABLED"}
-	if got := odd.alterSQL("ENABLE"); got != "ALTER DEFINER=`some@one`@`h` EVENT `a``p`.`e` ENABLE" {
+	if got := odd.alterSQL("ENABLE", false); got != "ALTER DEFINER=`some@one`@`h` EVENT `a``p`.`e` ENABLE" {
 		t.Errorf("got %s", got)
 	}
 }
