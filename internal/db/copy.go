@@ -1,6 +1,12 @@
 package db
 
-import "context"
+import (
+	"context"
+	"errors"
+)
+
+// ErrCopyChanged means that a copy may no longer be equal to the donor's data.
+var ErrCopyChanged = errors.New("a scheduled event may have written to the copy")
 
 // CopyInspector reads what decides whether a reclone can copy or replace a server's data. It does
 // not modify the server.

@@ -233,6 +233,9 @@ type PrimaryOps interface {
 	// DisableScheduledEvents disables all scheduled events on a former primary, without writing to
 	// its binary log.
 	DisableScheduledEvents(ctx context.Context) (disabled []string, err error)
+	// DisableCopiedEvents is DisableScheduledEvents for a server that has just started with a copy of
+	// another server's data. It returns ErrCopyChanged if an event may already have written.
+	DisableCopiedEvents(ctx context.Context) error
 }
 
 // ReceiverOnlyStopper is a Session whose StopReceiver also starts a stopped applier, to protect the

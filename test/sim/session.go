@@ -201,6 +201,7 @@ func (adminSession) SessionStates(context.Context) ([]drain.Session, error)     
 func (adminSession) TableLockUse(context.Context) (uint64, bool, error)         { return 0, false, nil }
 func (adminSession) CountPendingLogins(context.Context) (int, error)            { return 0, nil }
 func (adminSession) DisableScheduledEvents(context.Context) ([]string, error)   { return nil, nil }
+func (adminSession) DisableCopiedEvents(context.Context) error                  { return nil }
 
 func (adminSession) EnableScheduledEvents(context.Context) (enabled, unknown []string, err error) {
 	return nil, nil, nil

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/datadir"
@@ -59,6 +60,13 @@ func (c *Cloner) startServerWithClonedData(ctx context.Context, at datadir.Reclo
 	defer session.Close()
 	if err := session.SetReadOnly(ctx, true, time.Second); err != nil {
 		return fmt.Errorf("keep the server read-only: %w", err)
+	}
+	if err := session.DisableCopiedEvents(ctx); err != nil {
+		if c.Server().Flavor != flavor.MySQL {
+			return err
+		}
+		// MySQL refuses to alter some events, such as one whose definer was dropped. super_read_only stops them.
+		c.Log.Warn("failed to disable the scheduled events", "err", err)
 	}
 	if err := c.checkStartedCopy(ctx); err != nil {
 		return err

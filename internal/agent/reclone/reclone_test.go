@@ -29,6 +29,7 @@ type recloneFixture struct {
 	stuck   bool // the server cannot be stopped
 
 	obstacles []string // the tables that the copy lacks
+	eventsErr error    // the result of disabling the events of the copy
 }
 
 func newRecloneFixture(t *testing.T) *recloneFixture {
@@ -117,6 +118,7 @@ func (s recloneServer) FindCopyObstacles(context.Context) ([]string, error) {
 
 func (s recloneSession) SetReadOnly(context.Context, bool, time.Duration) error { return nil }
 func (s recloneSession) Close() error                                           { return nil }
+func (s recloneSession) DisableCopiedEvents(context.Context) error              { return s.r.eventsErr }
 func (s recloneSession) ResetBinlog(_ context.Context, state string, _ gtid.Set) error {
 	s.r.actions = append(s.r.actions, "holds "+state)
 	return nil
@@ -239,5 +241,16 @@ func TestAuthorizeCopy_RequiresMatchingClusterRecord(t *testing.T) {
 		if err == nil {
 			t.Errorf("%s got the data", name)
 		}
+	}
+}
+
+func TestReclone_RestoresOldDataIfEventChangedCopy(t *testing.T) {
+	r := newRecloneFixture(t)
+	r.eventsErr = db.ErrCopyChanged
+	if err := r.installCopy(t.Context(), r.makeCopy(t)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.Run(t.Context(), recloneStep); !errors.Is(err, db.ErrCopyChanged) || r.data(t) != "old" {
+		t.Errorf("got %v with the %s data", err, r.data(t))
 	}
 }

@@ -151,6 +151,9 @@ func (t BackupTool) PrepareBackup(ctx context.Context, dir string) (gtid string,
 	if err := t.rollBackPreparedTransactions(ctx, dir); err != nil {
 		return "", err
 	}
+	if err := t.disableScheduledEvents(ctx, dir); err != nil {
+		return "", err
+	}
 	return readBackupGTID(dir)
 }
 
@@ -163,13 +166,33 @@ func (t BackupTool) rollBackPreparedTransactions(ctx context.Context, dir string
 	if t.Server == "" {
 		return nil // mariadbd is not installed; most copies need no rollback
 	}
-	cmd := exec.CommandContext(ctx, t.Server, "--defaults-file="+filepath.Join(dir, "backup-my.cnf"), "--bootstrap",
-		"--datadir="+dir, "--tc-heuristic-recover=ROLLBACK", "--skip-log-bin", "--user=root")
+	cmd := t.newBootstrapCommand(ctx, dir, "--tc-heuristic-recover=ROLLBACK")
 	err := t.run(cmd, "roll back the copy's prepared transactions with mariadbd")
 	if err != nil && strings.Contains(err.Error(), heuristicRecoveryExitMessage) {
 		return nil
 	}
 	return err
+}
+
+// newBootstrapCommand returns a server that runs the statements of its input on the copy, and exits.
+func (t BackupTool) newBootstrapCommand(ctx context.Context, dir, option string) *exec.Cmd {
+	return exec.CommandContext(ctx, t.Server, "--defaults-file="+filepath.Join(dir, "backup-my.cnf"), "--bootstrap",
+		"--datadir="+dir, option, "--skip-log-bin", "--user=root")
+}
+
+// emptyAriaTableBytes is the size of the data file of an Aria table that never had a row.
+const emptyAriaTableBytes = 8192
+
+// disableScheduledEvents gives the events in the copy of a primary the status that they have on a
+// replica. After the server's start it would be too late: read_only does not stop an administrator's event.
+func (t BackupTool) disableScheduledEvents(ctx context.Context, dir string) error {
+	table, err := os.Stat(filepath.Join(dir, "mysql", "event.MAD"))
+	if t.Server == "" || err == nil && table.Size() <= emptyAriaTableBytes {
+		return nil
+	}
+	cmd := t.newBootstrapCommand(ctx, dir, "--sql-mode=")
+	cmd.Stdin = strings.NewReader("UPDATE mysql.event SET status = 'SLAVESIDE_DISABLED', created = created, modified = modified WHERE status = 'ENABLED';\n")
+	return t.run(cmd, "disable the copy's scheduled events with mariadbd")
 }
 
 // heuristicRecoveryExitMessage is the message with which MariaDB 11 and newer exit after the
