@@ -16,4 +16,7 @@ type CopyInspector interface {
 	// FindCopyObstacles describes the tables that the flavor's copy method would not copy correctly,
 	// with the remedy. The result is empty if a copy would be complete.
 	FindCopyObstacles(ctx context.Context) ([]string, error)
+	// ListUserObjects names the schemas, tables, views and accounts that users have created, such as
+	// "table `app`.`t`". It omits Baton's accounts, including the given ones.
+	ListUserObjects(ctx context.Context, accounts ...string) ([]string, error)
 }

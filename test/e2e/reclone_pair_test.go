@@ -18,6 +18,8 @@ func TestReclone_PreservesObjectsOfPair(t *testing.T) {
 			primary := currentPrimary(t, l)
 			c := recloneCase{l: l, primary: primary, donor: primary, node: replicaNames(l, primary)[0]}
 			c.testEventsDoNotRunOnCopy(t)
+			c.primary, c.donor, c.node = c.node, c.node, c.primary
+			c.testOnlyCopyIsHeld(t)
 		})
 	}
 }
@@ -40,4 +42,18 @@ func (c recloneCase) testEventsDoNotRunOnCopy(t *testing.T) {
 	retryBatonUntilSuccess(t, l, c.node, "switchover", "--to", c.node)
 	awaitValue(t, l, c.node, hasRunHere, "1")
 	execOn(t, l, c.node, "DROP EVENT app.tick")
+}
+
+// testOnlyCopyIsHeld makes the rejoin policy reclone a replica that has unlogged objects.
+func (c recloneCase) testOnlyCopyIsHeld(t *testing.T) {
+	l := c.l
+	waitSteady(t, l)
+	mustRunBaton(t, l, c.primary, "config", "set", "rejoin.acknowledged=reclone")
+	setMaintenance(t, l, c.primary, c.node, "on")
+	noError(t, execOnReadOnlyServer(t, l, c.node, "SET sql_log_bin = 0; CREATE DATABASE IF NOT EXISTS archive; CREATE TABLE IF NOT EXISTS app.old (id SERIAL); "+
+		"CREATE USER IF NOT EXISTS backup@localhost; SET sql_log_bin = 1; INSERT INTO app.ticks VALUES (NULL, 0)"))
+	setMaintenance(t, l, c.primary, c.node, "off")
+	waitForBatonOutput(t, l, c.primary, []string{"status"}, "until an operator chooses a repair", "baton rejoin "+c.node+" --reclone",
+		"lacks: schema `archive`, account `backup`@`localhost`, table `app`.`old`. ")
+	awaitValue(t, l, c.node, "SELECT COUNT(*) FROM app.old", "0")
 }

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // MeasureAutomaticReclone returns the size of the largest data on this server and its possible
@@ -88,4 +91,38 @@ func (c *Cloner) measureDonor(ctx context.Context, n cluster.NodeName) (h hostCh
 		return h, fmt.Errorf("its agent reports no size: %s", strings.Join(h.Problems, "; "))
 	}
 	return h, nil
+}
+
+// approveIfAutomatic returns an error if a reclone that no operator has requested must not begin.
+func (c *Cloner) approveIfAutomatic(ctx context.Context, s reconcile.Step) error {
+	if j := c.ClusterRecord().RejoinOf(c.Self); j != nil && j.By != "" {
+		return nil
+	}
+	if wait := time.Until(c.retry.until); wait > 0 {
+		c.reportStep(fmt.Sprintf("waiting %s, because the last attempt failed: %v", c.retry.delay, c.retry.cause))
+		if !clock.Sleep(ctx, wait) {
+			return ctx.Err()
+		}
+	}
+	return c.checkDonorHasAllObjects(ctx, s)
+}
+
+const minRetryDelay, maxRetryDelay = 5 * time.Second, 10 * time.Minute
+
+// retryDelay spaces automatic reclones. The cluster repeats one whose donor has failed, and the load
+// of the copy may have caused that failure.
+type retryDelay struct {
+	delay time.Duration
+	until time.Time
+	cause error
+}
+
+func (r *retryDelay) recordResult(ctx context.Context, err error) {
+	switch {
+	case err == nil:
+		*r = retryDelay{}
+	case ctx.Err() == nil:
+		r.delay = min(max(2*r.delay, minRetryDelay), maxRetryDelay)
+		r.until, r.cause = time.Now().Add(r.delay), err
+	}
 }

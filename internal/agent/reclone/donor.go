@@ -26,6 +26,7 @@ func (c *Cloner) RegisterHandlers(link *peer.Link) {
 		return c.readDataSizeAndGTIDs(ctx)
 	}))
 
+	link.HandleStream(objectsPath, peer.JSONStreamHandler(c.sendObjects))
 	link.HandleStream(copyPath, peer.JSONStreamHandler(func(ctx context.Context, from cluster.NodeName, q rejoinRequestID, w io.Writer) error {
 		if err := c.authorizeCopy(from, q); err != nil {
 			return err

@@ -78,6 +78,26 @@ func (c *Cloner) startServerWithClonedData(ctx context.Context, at datadir.Reclo
 	return seeds.ResetBinlog(ctx, at.BinlogState, gtid.Set{})
 }
 
+// ensureServerRuns starts the server if it does not respond, as after a reboot during the copy.
+func (c *Cloner) ensureServerRuns(ctx context.Context) error {
+	query, cancel := context.WithTimeout(ctx, hostCheckTimeout)
+	defer cancel()
+	if _, err := c.Database.ReadFileLayout(query); err == nil {
+		return nil
+	}
+	c.reportStep("starting the server to compare it with the donor")
+	if err := c.StartServer(ctx); err != nil {
+		return err
+	}
+	ctx, cancel = context.WithTimeout(ctx, serverReadyTimeout)
+	defer cancel()
+	session, err := c.connectWhenServerReady(ctx)
+	if err != nil {
+		return err
+	}
+	return session.Close()
+}
+
 // connectWhenServerReady opens a session as soon as the server accepts connections.
 func (c *Cloner) connectWhenServerReady(ctx context.Context) (db.Session, error) {
 	for {

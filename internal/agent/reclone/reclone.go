@@ -41,6 +41,8 @@ type Cloner struct {
 
 	ReportProgress      func(text string, copying cluster.CopyProgress)
 	SetUnfinishedReason func(string) // reports why the server's data is incomplete; "" if it is complete
+
+	retry retryDelay // only Run uses it
 }
 
 func (c *Cloner) journal() datadir.RecloneJournal {
@@ -51,9 +53,10 @@ func (c *Cloner) hostFiles() datadir.HostFilePatterns { return c.Server().KeepFi
 
 // Agent-to-agent request paths for a reclone.
 const (
-	checkPath = "reclone/look"
-	statePath = "reclone/state"
-	copyPath  = "reclone/copy"
+	checkPath   = "reclone/look"
+	statePath   = "reclone/state"
+	copyPath    = "reclone/copy"
+	objectsPath = "reclone/objects"
 )
 
 const (
@@ -85,6 +88,7 @@ func (c *Cloner) dataDir(ctx context.Context) (datadir.Dir, error) {
 // data, and only then swaps the copy and the data. If the swap happened before an agent restart,
 // Run continues with the steps after it.
 func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err error) {
+	defer func() { c.retry.recordResult(ctx, err) }()
 	at, err := c.journal().Load()
 	if err != nil {
 		return "", err
@@ -101,6 +105,9 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 		}
 	}
 	if !at.IsCopyInstalled() || at.ID != s.RequestID {
+		if err := c.approveIfAutomatic(ctx, s); err != nil {
+			return "", err
+		}
 		if at, err = c.fetchCopy(ctx, s, at); err != nil {
 			return "", err
 		}

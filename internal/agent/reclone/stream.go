@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/db/datadir"
@@ -53,25 +54,30 @@ type rejoinRequestID struct {
 // boot at the same time.
 const donorReadyTimeout = time.Minute
 
+// retryDonorCall repeats a request to the donor until it succeeds or donorReadyTimeout has passed.
+func (c *Cloner) retryDonorCall(ctx context.Context, s reconcile.Step, call func(*peer.Link) error) error {
+	link := c.Link()
+	if link == nil {
+		return errNoLink
+	}
+	for until := time.Now().Add(donorReadyTimeout); ; clock.Sleep(ctx, time.Second) {
+		err := call(link)
+		if err == nil || ctx.Err() != nil || time.Now().After(until) {
+			return err
+		}
+		c.reportStep(fmt.Sprintf("waiting for %s: %v", s.Node, err))
+	}
+}
+
 // queryDonor requests the size of the donor's data, waiting for its server if necessary, and checks
 // that the copy would be complete and that there is enough disk space.
 func (c *Cloner) queryDonor(ctx context.Context, s reconcile.Step, place datadir.Dir,
 	info datadir.DirInfo) (d donorDataInfo, err error) {
-	link := c.Link()
-	if link == nil {
-		return d, errNoLink
+	if err := c.retryDonorCall(ctx, s, func(link *peer.Link) error {
+		return link.Call(ctx, s.Node, statePath, rejoinRequestID{s.RequestID}, &d)
+	}); err != nil {
+		return d, err
 	}
-	for until := time.Now().Add(donorReadyTimeout); ; clock.Sleep(ctx, time.Second) {
-		err = link.Call(ctx, s.Node, statePath, rejoinRequestID{s.RequestID}, &d)
-		if err == nil {
-			break
-		}
-		if ctx.Err() != nil || time.Now().After(until) {
-			return d, err
-		}
-		c.reportStep(fmt.Sprintf("waiting for %s: %v", s.Node, err))
-	}
-
 	if len(d.Obstacles) > 0 {
 		return d, fmt.Errorf("on %s: %s", s.Node, strings.Join(d.Obstacles, "; "))
 	}
