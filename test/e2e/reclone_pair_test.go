@@ -56,4 +56,5 @@ func (c recloneCase) testOnlyCopyIsHeld(t *testing.T) {
 	waitForBatonOutput(t, l, c.primary, []string{"status"}, "until an operator chooses a repair", "baton rejoin "+c.node+" --reclone",
 		"lacks: schema `archive`, account `backup`@`localhost`, table `app`.`old`. ")
 	awaitValue(t, l, c.node, "SELECT COUNT(*) FROM app.old", "0")
+	waitForBatonOutput(t, l, c.primary, []string{"history"}, "automatic reclone of "+c.node+" from "+c.donor+": failed", "`archive`", "the old data is kept in")
 }

@@ -145,6 +145,7 @@ func testCrashedPrimaryIsRecloned(t *testing.T, l *lab.Lab) {
 	waitForQueryResult(t, l, old, c.countSQL(), "0")
 	waitSteady(t, l)
 	assertRowsOnAllServers(t, l, "app.orders", "4 kept")
+	waitForBatonOutput(t, l, old, []string{"history"}, "automatic rewind of ", "automatic reclone of "+old, "the old data is kept in")
 	if kept, err := l.DataDirs.LeftoverDirs(old); err != nil || len(kept) != 1 {
 		t.Errorf("the old data of %s is in %v (%v), want one directory", old, kept, err)
 	}

@@ -59,9 +59,28 @@ func (e *stepRunner) performStep(ctx context.Context, s reconcile.Step) (node.St
 		_, err := e.Observe(ctx)
 		return node.StepResult{Done: err == nil}, err
 	case reconcile.StepReclone, reconcile.StepRewind, reconcile.StepAcceptHistory:
-		return e.performRejoinStep(ctx, s)
+		return e.performAndRecordRejoin(ctx, s)
 	}
 	return e.ExecuteStep(ctx, s)
+}
+
+// performAndRecordRejoin adds the start and the result of a rejoin to the history.
+func (e *stepRunner) performAndRecordRejoin(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
+	record, _ := e.ClusterState()
+	j := record.RejoinOf(e.Self)
+	if j == nil || j.ID != s.RequestID {
+		return node.StepResult{}, fmt.Errorf("the cluster record no longer lists the rejoin %s", s.RequestID)
+	}
+	e.timeline.RecordRejoin(*j, timeline.OutcomeUnfinished, "")
+	result, err := e.performRejoinStep(ctx, s)
+	switch r := result.Rejoin; {
+	case r == nil || r.Finished == nil:
+	case r.Finished.Failed != "":
+		e.timeline.RecordRejoin(*j, timeline.OutcomeFailed, r.Finished.Failed)
+	default:
+		e.timeline.RecordRejoin(*j, timeline.OutcomeOK, r.Finished.Detail)
+	}
+	return result, err
 }
 
 // reportRejoinProgress reports the progress of a rejoin to the main loop, which publishes it.

@@ -72,6 +72,7 @@ func mergeNodeTimelines(previous, timelines []NodeTimeline) (Switch, *unfinished
 	s.summarizeChanges()
 	s.correctStartTime(sources)
 	s.summarizeRecovery(timelines)
+	s.Rejoins = listRejoins(timelines)
 	s.LastServed = lastServingTime(timelines, s.First-1)
 	blockage := s.findUnfinishedInterruption(previous, sources)
 	if s.measureOutage(blockage); s.Stopped == nil {

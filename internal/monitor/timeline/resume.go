@@ -36,6 +36,7 @@ func (r *Recorder) RestoreTimeline(stored NodeTimeline) bool {
 		}
 		own.LostWrites = cmp.Or(own.LostWrites, stored.LostWrites)
 		own.restoreInterruptions(stored.Interruptions)
+		own.Rejoins = mergeRejoins(stored.Rejoins, own.Rejoins...)
 		own.Observations = mergeByRevision(stored.Observations, own.Observations, func(s ClusterRecordObservation) cluster.Revision { return s.Rev })
 		own.Beacons = mergeByRevision(stored.Beacons, own.Beacons, func(b ClockSyncPoint) cluster.Revision { return b.Rev })
 	}

@@ -9,8 +9,9 @@ import (
 
 // Limits that make a summary fit a screen of 24 lines, whatever text the nodes have recorded.
 const (
-	maxSummaryWidth = 100
-	maxFieldLines   = 5
+	maxSummaryWidth  = 100
+	maxFieldLines    = 5
+	maxRejoinSummary = 80
 )
 
 // summaryField is one labelled value at the top of a report.
@@ -28,6 +29,7 @@ func (s Switch) summaryFields() []summaryField {
 		{"outage", s.DescribeOutage()},
 		{"data loss", s.DescribeDataLoss()},
 		{"drain", s.DescribeDrain()},
+		{"rejoins", shortenWithEllipsis(s.describeRejoins(), maxRejoinSummary)},
 	} {
 		if f.text != "" {
 			fields = append(fields, f)

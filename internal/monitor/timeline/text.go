@@ -30,7 +30,7 @@ func (t TextRenderer) width() int {
 	return max(60, t.Width)
 }
 
-// WriteHistoryTable writes one line per failover or switchover, newest first, and then the other outages.
+// WriteHistoryTable writes one line per failover or switchover, newest first, and then the other outages and the rejoins.
 func (t TextRenderer) WriteHistoryTable(w io.Writer, switches []Switch) error {
 	if len(switches) == 0 {
 		_, err := fmt.Fprintln(w, "no failover or switchover has been recorded yet")
@@ -47,7 +47,7 @@ func (t TextRenderer) WriteHistoryTable(w io.Writer, switches []Switch) error {
 			cmp.Or(string(s.From), "-"), cmp.Or(s.newPrimaryText(), "-"),
 			cmp.Or(s.formatOutageDuration(), "-"), ReplaceControlChars(string(s.Reason)), longest)
 	}
-	return errors.Join(tw.Flush(), writeInterruptionTable(w, switches))
+	return errors.Join(tw.Flush(), writeInterruptionTable(w, switches), writeRejoinTable(w, switches))
 }
 
 // epochRange returns the epoch or range of epochs of the failover or switchover, such as "8-9".

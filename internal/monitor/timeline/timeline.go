@@ -95,6 +95,8 @@ type NodeTimeline struct {
 	LastServed ServingReport `json:"last_served,omitzero"`
 	// Interruptions are the periods in which this node completed no writes as the primary, oldest first.
 	Interruptions []InterruptionEvent `json:"interruptions,omitempty"`
+	// Rejoins are this node's rewinds and reclones. The slice is replaced and never modified.
+	Rejoins []Rejoin `json:"rejoins,omitempty"`
 	// Recovery is set in the first epoch of a recovered cluster.
 	Recovery Recovery `json:"recovery,omitzero"`
 	// EarlierBoots holds what this node recorded for the epoch before its host rebooted.
