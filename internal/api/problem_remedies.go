@@ -83,6 +83,7 @@ var manualRemedies = map[cluster.Reason]string{
 	cluster.BusinessReadFailing:    "correct server.business.read, or the privileges of its account",
 	cluster.ConnectionLedgerFull:   "raise connections.limit, or find the client that leaks connections",
 	cluster.ScheduledEventsUnknown: "enable the events that should run, with ALTER EVENT on the primary",
+	cluster.OldDataKept:            "delete these directories when you no longer need their data",
 
 	// Store and network
 	cluster.StoreUnavailable:      "start the store's members, or repair the network between them",

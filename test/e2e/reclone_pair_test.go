@@ -3,6 +3,7 @@ package e2e_test
 import (
 	"testing"
 
+	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 )
@@ -18,6 +19,7 @@ func TestReclone_PreservesObjectsOfPair(t *testing.T) {
 			primary := currentPrimary(t, l)
 			c := recloneCase{l: l, primary: primary, donor: primary, node: replicaNames(l, primary)[0]}
 			c.testEventsDoNotRunOnCopy(t)
+			c.testOldDataIsReported(t)
 			c.primary, c.donor, c.node = c.node, c.node, c.primary
 			c.testOnlyCopyIsHeld(t)
 		})
@@ -57,4 +59,13 @@ func (c recloneCase) testOnlyCopyIsHeld(t *testing.T) {
 		"lacks: schema `archive`, account `backup`@`localhost`, table `app`.`old`. ")
 	awaitValue(t, l, c.node, "SELECT COUNT(*) FROM app.old", "0")
 	waitForBatonOutput(t, l, c.primary, []string{"history"}, "automatic reclone of "+c.node+" from "+c.donor+": failed", "`archive`", "the old data is kept in")
+}
+
+func (c recloneCase) testOldDataIsReported(t *testing.T) {
+	kept, err := c.l.DataDirs.LeftoverDirs(c.node)
+	noError(t, err)
+	waitForBatonOutput(t, c.l, c.primary, []string{"status"}, "old-data-kept", kept[0]+" (", " MiB)")
+	removeOldData(t, c.l, c.node)
+	_, err = waitCondition(testContext(t), c.l, c.node, cluster.OldDataKept, false)
+	noError(t, err)
 }

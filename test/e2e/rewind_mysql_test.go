@@ -73,6 +73,7 @@ func testCrashedPrimaryIsRewound(t *testing.T, l *lab.Lab) {
 	awaitValue(t, l, c.primary, fmt.Sprintf("SELECT GTID_SUBSET('%s', @@global.gtid_executed)", received), "1")
 	outside.exec(t, "DELETE FROM app.orders")           // the operator removes the rewound row
 	awaitValue(t, l, old, "SELECT @@server_uuid", uuid) // a reclone would change it
+	waitForBatonOutput(t, l, old, []string{"status"}, "old-data-kept", "/binlog (")
 
 	retryBatonUntilSuccess(t, l, old, "switchover", "--to", old)
 	execOn(t, l, old, "INSERT INTO app.orders VALUES (1, 'kept')")

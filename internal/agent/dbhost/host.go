@@ -264,6 +264,7 @@ func (h *Host) Start(ctx context.Context, start func(func())) {
 	start(func() { h.reportBlockedWrites(ctx) })
 	start(h.publishStartCommand)
 	start(func() { h.watchDisk(ctx) })
+	start(func() { h.reportKeptData(ctx) })
 	start(func() { h.watchSuitabilityAsPrimary(ctx) })
 	start(func() { h.KeepaliveMonitor.Run(ctx) })
 }

@@ -3,6 +3,7 @@ package dbhost
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/baton-db/baton/internal/agent/binlogfetch"
 	"github.com/baton-db/baton/internal/agent/errant"
@@ -30,6 +31,7 @@ type stepRunner struct {
 	gtidHistory      *errant.GTIDHistoryWatcher
 	binlogSender     *binlogfetch.Sender
 	binlogReceiver   *binlogfetch.Receiver
+	rejoinSteps      atomic.Int64 // number of rejoin steps that have returned
 }
 
 // performStep executes one step.
@@ -73,6 +75,7 @@ func (e *stepRunner) performAndRecordRejoin(ctx context.Context, s reconcile.Ste
 	}
 	e.timeline.RecordRejoin(*j, timeline.OutcomeUnfinished, "")
 	result, err := e.performRejoinStep(ctx, s)
+	e.rejoinSteps.Add(1)
 	switch r := result.Rejoin; {
 	case r == nil || r.Finished == nil:
 	case r.Finished.Failed != "":

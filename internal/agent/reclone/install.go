@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -155,6 +156,21 @@ func (c *Cloner) cleanUpOldData(at datadir.RecloneState) string {
 		return detail
 	}
 	return detail + "; the old data is kept in " + strings.Join(kept, ", ")
+}
+
+// ListOldDirs returns the directories that finished reclones have kept. The server must be running.
+func (c *Cloner) ListOldDirs(ctx context.Context) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, hostCheckTimeout)
+	defer cancel()
+	layout, err := c.Database.ReadFileLayout(ctx)
+	if err != nil {
+		return nil, err
+	}
+	dirs, err := datadir.Resolve(layout["datadir"]).ListOldDirs(layout)
+	at, journalErr := c.journal().Load()
+	return slices.DeleteFunc(dirs, func(dir string) bool { // an unfinished reclone may have to restore these
+		return dir == at.OldDataPath || slices.Contains(at.OldLogDirs(), dir)
+	}), errors.Join(err, journalErr)
 }
 
 func (c *Cloner) removeDir(dir string) {

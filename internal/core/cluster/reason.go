@@ -208,4 +208,5 @@ const (
 	ConnectionLedgerFull      Reason = "ledger-full"           // the primary has more client connections than its list for the other nodes can hold
 	HookFailed                Reason = "hook-failed"           // the last run of a hook on this node failed or was killed
 	ScheduledEventsUnknown    Reason = "events-unknown"        // it is unknown whether some scheduled events should be enabled on the new primary
+	OldDataKept               Reason = "old-data-kept"         // data from before a reclone or rewind is still on disk
 )

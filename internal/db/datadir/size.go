@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -50,21 +51,37 @@ func TotalBytes(dir string) (int64, error) {
 
 // OldDataBytes returns the size of the old data that earlier reclones have kept.
 func (p Dir) OldDataBytes() (total int64, err error) {
-	parent, prefix := filepath.Split(p.OldDataPrefix())
-	entries, err := os.ReadDir(parent)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return 0, fmt.Errorf("list the old data of %s: %w", p, err)
+	dirs, err := p.ListOldDirs(nil)
+	for _, dir := range dirs {
+		n, err := TotalBytes(dir)
+		if err != nil {
+			return 0, err
+		}
+		total += n
 	}
-	for _, e := range entries {
-		if e.IsDir() && strings.HasPrefix(e.Name(), prefix) {
-			n, err := TotalBytes(filepath.Join(parent, e.Name()))
-			if err != nil {
-				return 0, err
+	return total, err
+}
+
+// ListOldDirs returns the directories in which reclones have kept the old data, and the old logs of the layout.
+func (p Dir) ListOldDirs(l Layout) (dirs []string, err error) {
+	prefixes := []string{p.OldDataPrefix()}
+	for _, log := range p.FindExternalLogs(l) {
+		prefixes = append(prefixes, filepath.Join(filepath.Dir(log), oldDataInfix))
+	}
+	slices.Sort(prefixes)
+	for _, path := range slices.Compact(prefixes) {
+		parent, prefix := filepath.Split(path)
+		entries, err := os.ReadDir(parent)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("list the old data of %s: %w", p, err)
+		}
+		for _, e := range entries {
+			if e.IsDir() && strings.HasPrefix(e.Name(), prefix) {
+				dirs = append(dirs, filepath.Join(parent, e.Name()))
 			}
-			total += n
 		}
 	}
-	return total, nil
+	return dirs, nil
 }
 
 // MeasureSizes walks a data directory once, and returns its sizes.

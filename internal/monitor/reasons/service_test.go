@@ -23,7 +23,7 @@ var databaseOnlyReasons = []cluster.Reason{
 	cluster.CommitWithoutAck, cluster.EvidenceMissing,
 	cluster.AckSetEmpty, cluster.AcksFromOneSite, cluster.ReaderAddressUnbound, cluster.UnfitAsPrimary, cluster.OlderServer,
 	cluster.MisconfiguredNode, cluster.AccountRefused, cluster.HostBlocked, cluster.ReplicationTLS, cluster.BusinessWriteFailing,
-	cluster.BusinessReadFailing, cluster.ScheduledEventsUnknown, cluster.NoRemoteAck, cluster.ReplicationStopped,
+	cluster.BusinessReadFailing, cluster.ScheduledEventsUnknown, cluster.OldDataKept, cluster.NoRemoteAck, cluster.ReplicationStopped,
 	cluster.ApplierRestarted, cluster.RepairFailing,
 }
 
