@@ -106,6 +106,8 @@ func (st Status) clusterSteps(p Problem) (steps []NextStep) {
 				steps = append(steps, startAgentStep(n))
 			}
 		}
+	case cluster.DataUnverified:
+		return []NextStep{newStep(StepRepair, "baton verify").withNote("when GTIDs are enabled and the replicas replicate")}
 	case cluster.StoreDegraded:
 		return []NextStep{newStep(StepCheck, "baton store member list")}
 	case cluster.NodesLost:

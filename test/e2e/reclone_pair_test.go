@@ -14,13 +14,20 @@ func TestReclone_PreservesObjectsOfPair(t *testing.T) {
 	for _, flavorName := range []string{flavor.MySQL, flavor.MariaDB} {
 		t.Run(flavorName, func(t *testing.T) {
 			skipUnlessRecloneAvailable(t, flavorName)
-			l := startLab(t, lab.Options{Flavor: flavorName, Defaults: true, Servers: 2, Witness: true, Settings: []string{"event_scheduler=ON"}})
+			o := lab.Options{Flavor: flavorName, Defaults: true, Servers: 2, Witness: true, Settings: []string{"event_scheduler=ON"}}
+			if flavorName == flavor.MySQL {
+				o.Settings = append(o.Settings, "replicate_same_server_id=OFF") // allows a change of gtid_mode without a restart
+			}
+			l := startLab(t, o)
 			waitSteady(t, l)
 			primary := currentPrimary(t, l)
 			c := recloneCase{l: l, primary: primary, donor: primary, node: replicaNames(l, primary)[0]}
 			c.testEventsDoNotRunOnCopy(t)
 			c.testOldDataIsReported(t)
 			c.primary, c.donor, c.node = c.node, c.node, c.primary
+			if flavorName == flavor.MySQL {
+				c.testWritesWithoutGTIDsAreRemembered(t)
+			}
 			c.testOnlyCopyIsHeld(t)
 		})
 	}
@@ -68,4 +75,23 @@ func (c recloneCase) testOldDataIsReported(t *testing.T) {
 	removeOldData(t, c.l, c.node)
 	_, err = waitCondition(testContext(t), c.l, c.node, cluster.OldDataKept, false)
 	noError(t, err)
+}
+
+// testWritesWithoutGTIDsAreRemembered has a table that the automatic comparison does not finish.
+func (c recloneCase) testWritesWithoutGTIDsAreRemembered(t *testing.T) {
+	l := c.l
+	waitSteady(t, l)
+	release, err := holdSessionLock(testContext(t), l, c.primary, "LOCK TABLES app.ticks WRITE")
+	noError(t, err)
+	defer release()
+	for _, mode := range []string{"ON_PERMISSIVE", "ON"} {
+		execOn(t, l, c.primary, "SET GLOBAL gtid_mode = "+mode)
+		_, err := waitCondition(testContext(t), l, c.primary, cluster.GTIDsDisabled, mode != "ON")
+		noError(t, err)
+	}
+	waitForBatonOutput(t, l, c.primary, []string{"status"}, "data-unverified", "baton verify")
+	assertCommandRejected(t, l, c.primary, "served without GTIDs", "switchover")
+	release()
+	retryBatonUntilSuccess(t, l, c.primary, "verify")
+	retryBatonUntilSuccess(t, l, c.primary, "switchover", "--dry-run")
 }

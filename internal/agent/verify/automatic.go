@@ -2,6 +2,7 @@ package verify
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"slices"
 	"time"
@@ -45,6 +46,7 @@ func (v *Verifier) syncWithCluster() *clusterView {
 	if id := view.recloneID; id != "" && id != s.RecloneID { // all results describe data that was replaced
 		s.RecloneID, s.Unresolved, s.Summary, s.WasFiltered = id, nil, cluster.DataVerification{}, false
 		clear(s.Runs)
+		s.setBaseline(view.donorBaseline)
 		requireQuickRun(api.VerificationTrigger(cluster.RejoinReclone))
 	}
 	// The GTID sets become equal when the operator removes a filter or skips a transaction, but the rows may not.
@@ -53,6 +55,14 @@ func (v *Verifier) syncWithCluster() *clusterView {
 		s.MayOmitChanges, s.WasFiltered, isChanged = true, s.WasFiltered || view.isFiltered, true
 	case !mayOmitChanges && s.MayOmitChanges && view.allowsAutomatic && v.active == nil:
 		s.MayOmitChanges = false
+		requireQuickRun(cmp.Or(s.Pending, api.TriggerRepair))
+	}
+	switch {
+	case view.servesWithoutGTIDs != s.ServesWithoutGTIDs: // also at the end, so that only a later comparison counts
+		s.ServesWithoutGTIDs, isChanged = view.servesWithoutGTIDs, true
+		s.setBaseline(rand.Text())
+	case view.allowsAutomatic && v.active == nil && view.baseline != s.Baseline && view.baseline != s.RequestedBaseline:
+		s.RequestedBaseline = view.baseline
 		requireQuickRun(cmp.Or(s.Pending, api.TriggerRepair))
 	}
 	if s.Pending == api.TriggerAdoption && view.epoch == 1 && view.primary == v.opts.Self {

@@ -26,7 +26,7 @@ type job struct {
 // beginJob makes a new comparison the active one. The caller holds mu.
 func (v *Verifier) beginJob(view *clusterView, trigger api.VerificationTrigger, q api.VerificationRequest) {
 	c := v.opts.Config()
-	r := &run{Epoch: view.epoch, Excluded: c.Exclude, Result: api.NodeVerification{Node: v.opts.Self, Primary: view.primary,
+	r := &run{Epoch: view.epoch, Baseline: view.baseline, Excluded: c.Exclude, Result: api.NodeVerification{Node: v.opts.Self, Primary: view.primary,
 		ID: strings.ToLower(rand.Text()[:10]), Trigger: trigger, Scope: q.Scope, StartedAt: v.timestamp(), Running: true, Outcome: cluster.DataNotCompared}}
 	if old := v.state.Runs[trigger]; q.Resume && old != nil && old.canResumeIn(view.situation) &&
 		old.Result.Scope.Equal(q.Scope) && slices.Equal(old.Excluded, c.Exclude) {
@@ -142,6 +142,7 @@ func (v *Verifier) recordEnd(j *job, report compare.Report, err error) {
 		v.state.Summary = updateSummary(v.state.Summary, *r)
 		if err == nil && r.Scope.HasAllTables() && !v.state.MayOmitChanges && !slices.ContainsFunc(report.Tables, hasUncomparedRows) {
 			v.state.WasFiltered = false // any damage is now a known difference
+			v.state.setBaseline(j.view.baseline)
 		}
 		v.planNextAttempt(*r, report, err)
 	}

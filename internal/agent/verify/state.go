@@ -26,6 +26,11 @@ type state struct {
 	// MayOmitChanges is true from the report of a filter or a replication error until its repair.
 	MayOmitChanges bool `json:"may_omit_changes,omitempty"`
 	WasFiltered    bool `json:"was_filtered,omitempty"` // see cluster.DataVerification
+	// Baseline is cluster.DataVerification.Baseline. It changes whenever ServesWithoutGTIDs does.
+	Baseline           string `json:"baseline,omitempty"`
+	ServesWithoutGTIDs bool   `json:"serves_without_gtids,omitempty"`
+	// RequestedBaseline is the latest baseline that needs no further automatic comparison.
+	RequestedBaseline string `json:"requested_baseline,omitempty"`
 	// ScheduleDoneAt is when the last scheduled comparison ended, or else when the schedule was enabled.
 	ScheduleDoneAt time.Time `json:"schedule_done_at,omitzero"`
 
@@ -41,12 +46,13 @@ type state struct {
 type run struct {
 	Result     api.NodeVerification `json:"result"`
 	Epoch      cluster.Epoch        `json:"epoch"`
+	Baseline   string               `json:"baseline,omitempty"`
 	Excluded   []string             `json:"excluded,omitempty"` // the setting verify.exclude
 	Checkpoint *compare.Checkpoint  `json:"checkpoint,omitempty"`
 }
 
 func (r *run) canResumeIn(s situation) bool {
-	return r.Checkpoint != nil && r.Epoch == s.epoch && r.Result.Primary == s.primary
+	return r.Checkpoint != nil && r.Epoch == s.epoch && r.Baseline == s.baseline && r.Result.Primary == s.primary
 }
 
 // loadState returns the saved state. Without one, the server counts as newly adopted.
@@ -75,6 +81,8 @@ func (s *state) findRun(trigger api.VerificationTrigger) *run {
 	return s.Runs[cmp.Or(trigger, s.Latest)]
 }
 
+func (s *state) setBaseline(b string) { s.Baseline, s.RequestedBaseline = b, b }
+
 func (s *state) dropCheckpoints() {
 	for _, r := range s.Runs {
 		r.Checkpoint = nil
@@ -83,7 +91,7 @@ func (s *state) dropCheckpoints() {
 
 func (s *state) toPublish() publishedState {
 	p := publishedState{summary: s.Summary, condition: describeDifferences(s.Unresolved)}
-	p.summary.Pending, p.summary.WasFiltered = s.Pending != "", s.WasFiltered
+	p.summary.Pending, p.summary.WasFiltered, p.summary.Baseline = s.Pending != "", s.WasFiltered, s.Baseline
 	if p.condition != "" {
 		p.summary.Outcome = cluster.DataDifferent
 	}

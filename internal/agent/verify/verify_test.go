@@ -34,6 +34,8 @@ type fixture struct {
 	own    cluster.Fact
 	calls  chan call
 	stop   func()
+
+	primary, donor cluster.Fact
 }
 
 type call struct {
@@ -88,7 +90,7 @@ func (f *fixture) restart() {
 }
 
 func (f *fixture) tick() {
-	f.observe(f.record, []cluster.Node{{Name: "db1"}, {Name: "db2"}, {Name: "db3"}}, f.own, cluster.Fact{})
+	f.observe(f.record, []cluster.Node{{Name: "db1"}, {Name: "db2"}, {Name: "db3"}}, f.own, f.primary, f.donor)
 	synctest.Wait()
 }
 

@@ -13,6 +13,7 @@ import (
 type situation struct {
 	epoch    cluster.Epoch
 	primary  cluster.NodeName
+	baseline string                   // the primary's cluster.DataVerification.Baseline
 	obstacle compare.NotComparedError // why this node cannot be compared now; zero if it can
 }
 
@@ -28,6 +29,9 @@ type clusterView struct {
 	rejoin          cluster.Rejoin // the latest rejoin of this node that this agent has seen
 	recloneID       string         // the latest successful reclone of this node that this agent has seen
 	members         *[]cluster.Node
+
+	servesWithoutGTIDs bool
+	donorBaseline      string // the baseline of the donor when rejoin began
 }
 
 // lifetime has a context that is cancelled when the situation changes. All comparisons and reads depend on it.
@@ -61,13 +65,17 @@ func (v *Verifier) OnTick(_ context.Context, n *node.Node, tick node.TickResult)
 			}
 		}
 	}
-	v.observe(r, n.Settings.Nodes, own, n.Cache.Facts[r.Primary].Value)
+	var donor cluster.Fact
+	if j := r.Rejoin; j != nil {
+		donor = n.Cache.Facts[j.Donor].Value
+	}
+	v.observe(r, n.Settings.Nodes, own, n.Cache.Facts[r.Primary].Value, donor)
 }
 
-func (v *Verifier) observe(r cluster.Record, members []cluster.Node, own, primary cluster.Fact) {
+func (v *Verifier) observe(r cluster.Record, members []cluster.Node, own, primary, donor cluster.Fact) {
 	old := v.view.Load()
 	next := *old
-	next.situation = situation{epoch: r.Epoch, primary: r.PrimaryToCompareWith(own), obstacle: findObstacle(r, own, primary)}
+	next.situation = situation{epoch: r.Epoch, primary: r.PrimaryToCompareWith(own), baseline: primary.Verification.Baseline, obstacle: findObstacle(r, own, primary)}
 	if next.situation != old.situation {
 		cause := errPrimaryChange
 		if next.epoch == old.epoch && next.obstacle.Reason != "" {
@@ -80,8 +88,13 @@ func (v *Verifier) observe(r cluster.Record, members []cluster.Node, own, primar
 		r.MaintenanceOf(own.Node) == nil && own.Server.Replica.Receiver && own.Server.Replica.Applier
 	next.isFiltered = next.primary != own.Node && (len(own.Server.Filters) > 0 || len(primary.Server.BinlogFilters()) > 0 || own.Server.SkippedErrors != "")
 	next.isApplierBroken = own.Server.Replica.Broken
+	next.servesWithoutGTIDs = r.Primary == own.Node && own.Mode == cluster.ModeActive &&
+		own.Server.State == cluster.ServerUp && own.Server.GTIDsDisabled && !own.Server.ReadOnly
 	next.primaryDiffers = primary.DescribeDataDifference() != ""
 	if j := r.RejoinOf(own.Node); j != nil {
+		if j.ID != old.rejoin.ID {
+			next.donorBaseline = donor.Verification.Baseline
+		}
 		next.rejoin = *j
 	}
 	if j := next.rejoin; j.Method == cluster.RejoinReclone && j.IsLocalWorkFinished(own) && own.RejoinResult.Failed == "" {

@@ -33,6 +33,7 @@ type Replica struct {
 	HoldReason     string // why the node is on hold until the operator acts; empty if it is not on hold
 	UnfitReason    string // why the server's settings are unsuitable for a primary; may be empty
 	DataDifference string // describes a proven difference from the primary's data; may be empty
+	Baseline       string // see cluster.DataVerification
 	CheckBreach    string // describes a failing resource check that is set to trigger a failover; may be empty
 	NetworkProblem string // describes a problem with the network between this node and the clients; may be empty
 	Failed         bool   // the node failed as primary or candidate in the current failover
@@ -45,7 +46,8 @@ type Replica struct {
 // the given epoch. It ignores a vote (Fact.Promise) that the node gave for another epoch.
 func NewReplica(node cluster.Node, fact cluster.Fact, election cluster.Epoch) Replica {
 	r := Replica{Node: node, Server: fact.Server, Service: fact.Service, Errant: fact.Errant, NoOpGTIDs: fact.NoOpGTIDs, HoldReason: fact.HoldReason,
-		ObserveOnly: fact.Mode == cluster.ModeObserve, UnfitReason: fact.Server.WhyUnfitAsPrimary(), DataDifference: fact.DescribeDataDifference()}
+		ObserveOnly: fact.Mode == cluster.ModeObserve, UnfitReason: fact.Server.WhyUnfitAsPrimary(), DataDifference: fact.DescribeDataDifference(),
+		Baseline: fact.Verification.Baseline}
 	if fact.Network.State == cluster.HealthDown || fact.Network.State == cluster.HealthSuspect {
 		r.NetworkProblem = fact.Network.Evidence
 	}
@@ -76,9 +78,10 @@ type Election struct {
 	// Force is true if the operator accepts the loss of transactions that cannot be retrieved.
 	Force bool
 	// AcceptsDifferentData is true for a forced switchover. Its target may have a proven difference,
-	// or filters other than OldFilters, which are those of the old primary.
+	// or filters or a baseline other than OldFilters and OldBaseline, which are the old primary's.
 	AcceptsDifferentData bool
 	OldFilters           []string
+	OldBaseline          string
 	// OldPrimaryMayHaveRecovered is true if the old primary's vote shows that its failure has ended.
 	OldPrimaryMayHaveRecovered bool
 	// Service is true if the nodes run a service, such as a proxy, and so have no data to compare.

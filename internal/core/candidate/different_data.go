@@ -22,6 +22,8 @@ func (f *candidatePool) rejectSwitchoverTargetsLackingData() {
 		switch {
 		case r.DataDifference != "":
 			r.reject(cluster.DataDiffers, r.DataDifference)
+		case r.Baseline != e.OldBaseline:
+			r.reject(cluster.DataUnverified, cluster.DataUnverifiedDetail)
 		case len(own) > 0 && !flavor.IsMySQL57(e.OldVersion):
 			r.reject(cluster.ReplicationFilter, fmt.Sprintf("it has filters that the primary does not have: %s", strings.Join(own, ", ")))
 		}

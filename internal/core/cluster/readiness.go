@@ -46,6 +46,7 @@ const (
 	PrimaryChangeInProgress Reason = "switch-in-progress"    // a failover or switchover is in progress
 	Asynchronous            Reason = "asynchronous"          // commits do not wait for any replica
 	ReplicationFilter       Reason = "replication-filter"    // a server needed for the failover has replication or binlog filters
+	DataUnverified          Reason = "data-unverified"       // a replica was not compared after a primary served without GTIDs
 	EvidenceMissing         Reason = "evidence-missing"      // an observation that would rule out data loss is missing
 	BinlogPurged            Reason = "binlog-purged"         // a replica would need transactions that were purged from the binary log
 	ReplicaLag              Reason = "replica-lag"           // the failover would wait for a replica to catch up

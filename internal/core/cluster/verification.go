@@ -27,8 +27,8 @@ const (
 // VerificationFailure is the code of the reason why a comparison did not finish, such as missing_privilege.
 type VerificationFailure string
 
-// DataVerification says when a node's data was last compared with the primary's. It is only
-// displayed; decisions use the condition DataDiffers.
+// DataVerification says when a node's data was last compared with the primary's. Its outcome
+// is only displayed; decisions use the condition DataDiffers.
 type DataVerification struct {
 	// At is the end of the latest comparison that had a result, in RFC 3339 format.
 	At      string   `json:"at,omitempty"`
@@ -41,9 +41,15 @@ type DataVerification struct {
 	Pending bool `json:"pending,omitempty"`
 	// WasFiltered is true if the server has had a filter or skipped errors, and not all rows were compared since.
 	WasFiltered bool `json:"was_filtered,omitempty"`
+	// Baseline identifies the writes without GTIDs that the data includes. It is absent if no primary
+	// has served without GTIDs. Equal GTID sets mean equal data only between nodes with the same baseline.
+	Baseline string `json:"baseline,omitempty"`
 	// Failure says why the latest automatic comparison did not finish.
 	Failure VerificationFailure `json:"failure,omitempty"`
 }
+
+// DataUnverifiedDetail describes a replica whose baseline is not the primary's.
+const DataUnverifiedDetail = "a primary has served without GTIDs, and not all rows were compared since: run `baton verify`"
 
 // PrimaryToCompareWith returns the node with which the data of the node f is compared. That is the
 // node itself if it is the primary. Without a cluster record, as in observe mode, the servers' own

@@ -39,6 +39,7 @@ func (w World) buildElection(oldPrimary, requested cluster.NodeName, planned boo
 		Force: w.Record.Force, Quorums: w.quorumsAdjustedForRestarts(),
 		Service: w.Settings.Service, OldPrimaryFailsCheck: w.fact(oldPrimary).Service.HasFailingCheck()}
 	e.OldVersion, e.OldFilters = w.fact(oldPrimary).Server.Version, w.fact(oldPrimary).Server.Filters
+	e.OldBaseline = w.fact(oldPrimary).Verification.Baseline
 	e.OldPrimaryMayHaveRecovered = w.Record.Reason == cluster.LeaseExpired || w.Record.Reason == cluster.PrimaryResigned
 	if n, ok := w.Settings.Node(oldPrimary); ok {
 		e.OldSite = n.Site

@@ -42,6 +42,9 @@ func TestElection_RanksDifferingReplicaLast(t *testing.T) {
 }
 
 func TestRequest_ForReplicaLackingDataNeedsForce(t *testing.T) {
+	baseline := func(n cluster.NodeName) worldOption {
+		return editFact(n, func(f *cluster.Fact) { f.Verification.Baseline = "a" })
+	}
 	filtered := func(n cluster.NodeName) worldOption {
 		return editFact(n, func(f *cluster.Fact) { f.Server.Filters = []string{"replicate_ignore_db = logs"} })
 	}
@@ -56,6 +59,8 @@ func TestRequest_ForReplicaLackingDataNeedsForce(t *testing.T) {
 		"all differ":            {newWorld(withProvenDifference("db2"), withProvenDifference("db3")), cluster.RequestSwitchover, "", true},
 		"filtered":              {newWorld(filtered("db2")), cluster.RequestSwitchover, "db2", true},
 		"filtered like primary": {newWorld(filtered("db1"), filtered("db2")), cluster.RequestSwitchover, "db2", false},
+		"unverified":            {newWorld(baseline("db1")), cluster.RequestSwitchover, "", true},
+		"verified":              {newWorld(baseline("db1"), baseline("db2")), cluster.RequestSwitchover, "db2", false},
 		"failover":              {newWorld(withProvenDifference("db2")), cluster.RequestFailover, "db2", true},
 	} {
 		q := cluster.Request{ID: "q", Kind: tt.kind, To: tt.to}

@@ -54,7 +54,7 @@ func rejectionRemedy(why cluster.Reason, n cluster.NodeName) *cluster.Message {
 		return cluster.NewMessage("remedy-diverged", "Rejoin it first (`baton lost` on that node shows its errant transactions, `baton rejoin %s` lists the methods), or %s", n, other)
 	case cluster.RejectedMaintenance:
 		return cluster.NewMessage("remedy-maintenance", "End its maintenance first (baton maintenance %s off), or %s", n, other)
-	case cluster.DataDiffers, cluster.ReplicationFilter:
+	case cluster.DataDiffers, cluster.DataUnverified, cluster.ReplicationFilter:
 		return cluster.NewMessage("remedy-data-differs", "Repair it first (docs/verify.md), accept its data with `baton switchover --to %s --force`, or %s", n, other)
 	case cluster.RejectedServerDown:
 		return cluster.NewMessage("remedy-start", "Start it first, or %s", other)

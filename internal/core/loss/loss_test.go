@@ -92,6 +92,7 @@ func TestAssess_NeedsEveryPremise(t *testing.T) {
 		{"unknown kind of gap", Election, editFact("db1", func(f *cluster.Fact) { f.Commits.Gap = "new" }), cluster.CommitWithoutAck},
 		{"filters were not read", Forecast, editFact("db2", func(f *cluster.Fact) { f.Server.FiltersUnknown = true }), cluster.EvidenceMissing},
 		{"member had a filter", Forecast, editFact("db3", func(f *cluster.Fact) { f.Verification.WasFiltered = true }), cluster.ReplicationFilter},
+		{"primary served without GTIDs", Election, editFact("db1", func(f *cluster.Fact) { f.Verification.Baseline = "a" }), cluster.DataUnverified},
 		{"member filters", Forecast, editFact("db3", filter), cluster.ReplicationFilter},
 		{"winner skips errors", Forecast, editFact("db2", func(f *cluster.Fact) { f.Server.SkippedErrors = "ALL" }), cluster.ReplicationFilter},
 		{"winner differs", Election, withCondition("db2", cluster.DataDiffers), cluster.DataDiffers},

@@ -172,6 +172,9 @@ func checkData(e Evidence) (found risks) {
 			found = append(found, f.FindConditions(cluster.HistoryChanged)...)
 		} else if mayWin {
 			found = append(found, f.FindConditions(cluster.DataDiffers)...)
+			if primary := e.Facts[q.Primary]; primary.Node != "" && f.Verification.Baseline != primary.Verification.Baseline {
+				found.add(cluster.DataUnverified, n, cluster.DataUnverifiedDetail)
+			}
 		}
 		switch {
 		case len(filters) > 0:

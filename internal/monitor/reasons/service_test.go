@@ -18,7 +18,7 @@ var databaseOnlyReasons = []cluster.Reason{
 	cluster.BackFillIncomplete, cluster.BackFillDiverged, cluster.Asynchronous, cluster.ReplicationFilter, cluster.BinlogPurged,
 	cluster.ReplicaLag, cluster.TooFewAckReplicas, cluster.DiskUnfit, cluster.DataDiffers, cluster.WritesLocked, cluster.TableLocked, cluster.RowsLocked, cluster.CommitsBlocked, cluster.ConnectionsExhausted, cluster.ReplicaBroken, cluster.Diverged,
 	cluster.HistoryChanged, cluster.LogsPurged, cluster.ClonedServer, cluster.RecoveryTruncatedBinlog, cluster.UnacknowledgedDropped, cluster.SemiSyncOff,
-	cluster.ServerFilesDiffer, cluster.GTIDsDisabled, cluster.PositionUnverified,
+	cluster.ServerFilesDiffer, cluster.GTIDsDisabled, cluster.DataUnverified, cluster.PositionUnverified,
 	cluster.SemiSyncUnexpectedReplica, cluster.SemiSyncCompensated, cluster.ChannelNotOnPrimary, cluster.ChannelOnReplica,
 	cluster.CommitWithoutAck, cluster.EvidenceMissing,
 	cluster.AckSetEmpty, cluster.AcksFromOneSite, cluster.ReaderAddressUnbound, cluster.UnfitAsPrimary, cluster.OlderServer,
