@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // largeHistory writes 1.5 MB to an older binary log, and twice as much to the current one.
@@ -27,7 +28,7 @@ func (d *divergedServer) rewindWithSmallDisk(t *testing.T) {
 	a := d.r.auditor
 	a.AuditDir = t.TempDir()
 	if err := unix.Mount("tmpfs", a.AuditDir, "tmpfs", 0, "size=60m"); err != nil {
-		t.Skipf("mounting a file system needs root: %v", err)
+		testsuite.SkipMissing(t, testsuite.Capabilities, "mounting a file system needs root: %v", err)
 	}
 	defer unix.Unmount(a.AuditDir, unix.MNT_DETACH)
 	status := a.findOrCreateReport(t.Context(), a.latestNodeState).toErrantSummary()
