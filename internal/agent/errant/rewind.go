@@ -295,7 +295,7 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindS
 			"it was changed outside the binary log",
 			counts.modifiedRow.Table, strings.Join(counts.modifiedRow.GTIDs, ", ")) // the error omits the row's key; only the report shows it
 	case counts.withOldValues == 0:
-		// Rows that match both images are undone too, because the decoder's rounding can hide a change.
+		// Rows that match both images are undone too, because an SQL comparison can miss a change.
 	case counts.withNewValues == 0 && isResumed:
 		return nil
 	default:
