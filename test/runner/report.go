@@ -105,6 +105,7 @@ func (r *report) addOutcome(e event) {
 	last := func(n int) []string { return log[max(0, len(log)-n):] }
 	switch name := r.pkg + " " + e.Test; {
 	case e.Action == "skip":
+		log = slices.DeleteFunc(log, func(m string) bool { return strings.HasPrefix(m, "WORK=") }) // testscript logs this after the reason
 		r.outcomes = append(r.outcomes, outcome{Test: name, Reason: strings.Join(last(1), "")})
 	case e.Action == "fail" && len(log) > 0:
 		r.outcomes = append(r.outcomes, outcome{Test: name, Reason: "  " + strings.Join(last(3), "\n  "), Failed: true})
