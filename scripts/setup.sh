@@ -76,6 +76,7 @@ requirements() {
 	test-system)
 		# Baton ignores PATH if it cannot find the SQL client beside the server, as in some labs.
 		echo mariadb:mariadb-client-core
+		echo /usr/lib/galera/libgalera_smm.so:galera-4 # Baton must refuse a server that loads it
 		echo keepalived:keepalived etcd:etcd-server
 		# This package contains ZooKeeper without its service and its graphical tools.
 		echo java:default-jre-headless /usr/share/java/zookeeper.jar:libzookeeper-java
