@@ -54,12 +54,14 @@ lab_test() { VERBOSE=1 go_test -tags lab -count 1 -parallel 1 -timeout 8h "$@"; 
 
 # integration_tests race|plain serial|parallel [FLAG...]: tests one group of packages in test/runner/plan.go.
 integration_tests() {
-	local race=0 serial=0 jobs=2 packages
+	local race=0 serial=0 jobs=2 count=-count=1 packages
 	[[ $1 == plain ]] || race=1
 	[[ $2 == parallel ]] || serial=1 jobs=1
+	# This group only computes, so Go may reuse its results. The others also depend on the machine.
+	((race || serial)) || count=
 	mapfile -t packages < <(runner packages -race=$race -serial=$serial)
 	((${#packages[@]} > 0)) &&
-		CGO_ENABLED=$race go_test -race=$race -tags integration -p $jobs -count 1 -timeout 40m "${@:3}" "${packages[@]}"
+		CGO_ENABLED=$race go_test -race=$race -tags integration -p $jobs ${count:+"$count"} -timeout 40m "${@:3}" "${packages[@]}"
 }
 
 # pool [NAME...]: the main faults run on MySQL 8.4, and the other MySQL lab tests on Debian's version.
@@ -71,7 +73,7 @@ pool() {
 
 # Builds what the lab tests would otherwise build beside other labs.
 prepare_labs() {
-	step 'systemd images' "$go" run ./test/systemd/run image bookworm trixie sid containers
+	step 'systemd images' "$go" run ./test/systemd/run image bookworm trixie containers
 	step 'released versions' runner build-releases
 	step 'browser packages' scripts/browser.sh install
 }
@@ -109,7 +111,7 @@ suite_system() {
 	} >&2 | {
 		step 'integration tests' integration_tests race parallel
 		step 'integration tests with short timers' integration_tests race serial
-		step 'BGP' integration_tests plain serial
+		step 'BGP and packaging' integration_tests plain serial
 	}
 	build_deb
 	build_arm64 >&2 | step 'pool' pool

@@ -39,6 +39,7 @@ var (
 var serialPackages = []string{
 	"internal/coord/store/...", "internal/endpoint/routing/bfd", "internal/endpoint/routing/bgp", "internal/endpoint/vip",
 	"internal/platform/realtime",
+	"packaging", "internal/platform/kernel", // without this, Go would reuse results that depend on the machine
 }
 
 func usesRaceDetector(pkg string) bool {

@@ -81,6 +81,7 @@ var rotatingTests = []string{
 	"TestOldKernel_LosesNoWritesForAnyPrimaryFault",
 	"TestOldSemiSyncPlugins_MixedClusterFailsOver",
 	"TestOtherScenarios_PassOnMySQL",
+	"TestPackageInstallation_KeepsDebianMySQLRunning",
 	"TestPackageRemoval_LeavesNoKernelState",
 	"TestPerconaToolkit_SurvivesSwitchoverAndFailover",
 	"TestPowerOff_DiscardsUnsyncedState",
