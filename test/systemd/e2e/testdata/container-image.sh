@@ -1,7 +1,7 @@
 #!/bin/bash
 # container-image.sh FLAVOR DIRECTORY MYSQL: builds DIRECTORY/image.tar, a root file system with the
 # paths, the user and the option files of the official mysql or mariadb image. MySQL comes from the
-# directory MYSQL, and everything else from this machine.
+# directory MYSQL, MariaDB from .cache, and everything else from this machine.
 set -euo pipefail
 flavor=$1 root=$2/root mysql=$(realpath -m "$3")
 PATH=$PATH:/usr/sbin
@@ -40,9 +40,12 @@ if [ "$flavor" = mysql ]; then
 		'[client]' socket=/var/run/mysqld/mysqld.sock '!includedir /etc/mysql/conf.d/' >"$root/etc/my.cnf"
 else
 	ln -s dash "$root/usr/bin/sh"
+	mariadb=$(realpath -e "$(dirname "$0")/../../../../.cache/mariadb-default/root")
+	PATH=$mariadb/usr/sbin:$mariadb/usr/bin:$PATH
+	find "$mariadb" -regex '.*-linux-gnu/lib[^/]*\.so[.0-9]*' -exec cp -a -t "$root/usr/lib" {} +
 	add_programs /usr/sbin mariadbd
 	add_programs /usr/bin mariadb{,-binlog,-backup,-install-db} mbstream my_print_defaults resolveip dash sed mkdir chmod dirname uname
-	for messages in /usr/share/m*/english; do cp -a "${messages%/*}" "$root/usr/share/"; done
+	for messages in "$mariadb"/usr/share/m*/english; do cp -a "${messages%/*}" "$root/usr/share/"; done
 	mkdir -p "$root"/{etc/mysql/mariadb.conf.d,usr/lib/mysql/plugin}
 	ln -s /etc/mysql/mariadb.cnf "$root/etc/mysql/my.cnf"
 	printf '%s\n' '[client-server]' socket=/run/mysqld/mysqld.sock \
