@@ -22,7 +22,7 @@ import (
 	"github.com/baton-db/baton/test/lab/disk"
 )
 
-// Environment variables that the Makefile sets.
+// Environment variables that configure the tests.
 const (
 	binaryVar = "BATON_BINARY"     // baton binary to test, with baton-lab in the same directory; default: build both
 	logsVar   = "BATON_E2E_LOGS"   // directory for the logs of failed tests; default: a temporary directory

@@ -42,7 +42,7 @@ func TestAutomaticReclone_NeedsEveryObjectOnDonor(t *testing.T) {
 		"the donor lacks many":         {own: listingServer{objects: many}, donor: two, wantError: "app.t11, and 99988 more"},
 		"the own list is unknown":      {own: denied, donor: two, wantError: "denied"},
 		"the donor's list is unknown":  {own: two, donor: denied, wantError: "compare the schemas"},
-		"an empty server asks nobody":  {donor: denied},
+		"empty server is not compared": {donor: denied},
 		"an operator has requested it": {own: two, by: "root@db1"},
 	} {
 		t.Run(name, func(t *testing.T) {

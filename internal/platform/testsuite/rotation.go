@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Environment variables that test/runner and the Makefile set.
+// Environment variables that test/runner and scripts/test.sh set.
 const (
 	// RotationEnv holds the rotation number, which the runner derives from the commit.
 	RotationEnv = "BATON_ROTATION"

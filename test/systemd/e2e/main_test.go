@@ -15,7 +15,7 @@ import (
 	"github.com/baton-db/baton/test/systemd"
 )
 
-// Environment variables that the Makefile sets.
+// Environment variables that configure the tests.
 const (
 	imageCacheEnv = "BATON_STOCK_IMAGES" // image cache directory; defaults to .cache/stock in the checkout
 	logsDirEnv    = "BATON_E2E_LOGS"     // directory for logs after a failure; defaults to a temporary directory
