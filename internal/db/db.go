@@ -43,6 +43,13 @@ type Server interface {
 	// returns. If the statement does not end in time, the error wraps ErrSessionBusy.
 	Session(ctx context.Context) (Session, error)
 
+	// StopWaitingForAcks turns source semi-sync off, which confirms all waiting commits to their
+	// clients. It works whatever locks they hold, if Observe has succeeded before they began to wait.
+	// The caller must first close its Session.
+	StopWaitingForAcks(ctx context.Context) error
+	// CheckCanStopWaitingForAcks returns an error if StopWaitingForAcks would fail. It changes nothing.
+	CheckCanStopWaitingForAcks(ctx context.Context) error
+
 	// WriteEpochMarker commits a row that marks the start of an epoch (the term of one primary), so
 	// that every later election can see that the epoch started. It returns when the commit has the
 	// semi-sync acknowledgements that the server's settings require. Each call commits a new
@@ -84,7 +91,8 @@ type Observer interface {
 	// Identify returns the properties that do not change while the server process runs, and the
 	// options that the server would use after a restart.
 	Identify(ctx context.Context) (Identity, error)
-	// Observe returns the server's current state, which it reads in one round trip.
+	// Observe returns the server's current state. A commit that waits for a semi-sync
+	// acknowledgement does not block it.
 	Observe(ctx context.Context) (Observation, error)
 	// LoadCounters returns the server's connection and lock wait counters. It does not wait for
 	// locks.

@@ -26,6 +26,12 @@ func (d simDatabase) Session(ctx context.Context) (db.Session, error) {
 
 func (simDatabase) EnsureSchema(context.Context) error { return nil }
 
+func (simDatabase) CheckCanStopWaitingForAcks(context.Context) error { return nil } // simulated accounts keep their privileges
+
+func (d simDatabase) StopWaitingForAcks(ctx context.Context) error {
+	return adminSession{a: d.a, incarnation: d.a.h.srv.incarnation}.SetSourceSemiSync(ctx, false, 0)
+}
+
 // WriteEpochMarker writes the first transaction of an epoch, and waits until it is acknowledged.
 func (d simDatabase) WriteEpochMarker(ctx context.Context, epoch cluster.Epoch, _ cluster.NodeName) error {
 	if delay := d.a.w.overrides.markerDelay; delay > 0 {

@@ -70,7 +70,8 @@ func newAdoptionCheck(o Options, server db.Server) (*adoptionCheck, error) {
 
 // addFindings completes an observation of the server.
 func (c *adoptionCheck) addFindings(ctx context.Context, o *db.Observation, r cluster.Record) error {
-	isRecheckDue := c.found.Isolation != cluster.Isolation{} && clock.Now().Sub(c.inspectedAt) >= isolationRecheckInterval
+	isRecheckDue := c.found.Isolation != cluster.Isolation{} && clock.Now().Sub(c.inspectedAt) >= isolationRecheckInterval &&
+		o.Server.SemiSyncSource.Waiting == 0 // a waiting commit may block the query
 	if incarnation := o.Server.Incarnation; c.inspected == nil || *c.inspected != incarnation || isRecheckDue {
 		found, err := c.server.InspectIsolation(ctx)
 		if err != nil {

@@ -34,3 +34,10 @@ func (p *blockedCommitDetector) describeBlockedCommits(now cluster.Instant, limi
 	}
 	return fmt.Sprintf("commits wait, and the binary log has been neither written nor read for %s", limit)
 }
+
+// areLoginsBlockedByAckWait reports whether commits wait for an acknowledgement that cannot arrive, because
+// no replica can log in. The limit first gives the agent time to empty the ack set, if the settings allow that.
+func (m *progressMonitor) areLoginsBlockedByAckWait(now cluster.Instant, s cluster.Settings) bool {
+	limit := 2 * (s.AckLeaveTimeout + s.HangTimeout)
+	return m.awaitsAck.Load() && m.newConnection.hasLasted(limit) && !m.lastProgress().ProgressExplainingSlowStatusQuery().IsYoungerThan(now, limit)
+}

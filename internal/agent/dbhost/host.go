@@ -341,6 +341,7 @@ func (h *Host) readServerState(ctx context.Context) (cluster.ServerFact, string,
 	if err == nil {
 		o.Server.Connection = h.channel.observe(o.Server, o.Channel)
 		o.Server.ScanningBinlog = h.isScanningBinlog.Load()
+		o.Server.LoginsBlocked = o.Server.SemiSyncSource.Waiting > 0 && h.progress.areLoginsBlockedByAckWait(clock.Now(), h.opts.ActiveConfig().Settings)
 		h.binlogSender.RecordExecutedGTIDs(o.Server)
 		h.applier.recordAndAddApplierState(&o.Server, r, clock.Now())
 		o.Server.Empty = h.emptyCheck.isEmpty(ctx, o.Server)

@@ -21,6 +21,9 @@ const (
 	// activityQueryTimeout is the time limit for one query of the server's activity. It is long,
 	// because each query that times out leaves an open session in a blocked server.
 	activityQueryTimeout = time.Minute
+	// readProbeInterval is how often the read probe runs on a healthy server. That keeps its connection
+	// open, so that a blocked login does not look like a query that waits for a thread.
+	readProbeInterval = 10 * time.Second
 )
 
 // serverWaitTimer records when the agent started to wait for the server. The zero value means that it
@@ -41,6 +44,7 @@ func (w *serverWaitTimer) hasLasted(d time.Duration) bool {
 // only while the agent waits for it, so a server that responds in time causes no overhead.
 type progressMonitor struct {
 	write, businessWrite, statusQuery, fence, promotion serverWaitTimer
+	newConnection                                       serverWaitTimer // the activity query, which logs in each time
 
 	awaitsAck atomic.Bool // the last write probe waited for an acknowledgement
 	latest    atomic.Pointer[detect.ProgressTracker]
@@ -61,9 +65,16 @@ func (m *progressMonitor) hasWaitedFor(d time.Duration) bool {
 // monitorProgress samples the server's activity whenever its responses are late, to tell a busy
 // server from a hung one.
 func (h *Host) monitorProgress(ctx context.Context) {
+	var probedAt cluster.Instant
 	for next := range clock.Wakeups(ctx, nil) {
 		if h.needsProgressSamples() {
 			h.sampleWhileServerIsSlow(ctx)
+		} else if clock.Now().Sub(probedAt) >= readProbeInterval && h.process.Alive() {
+			call, cancel := context.WithTimeout(ctx, h.opts.ActiveConfig().Settings.HangTimeout/progressSamples)
+			if h.Database.ReadProbe(call).Verdict != db.VerdictConnectionLost {
+				probedAt = clock.Now()
+			}
+			cancel()
 		}
 		next.Reset(clock.TimeUntilNextTick(h.opts.ActiveConfig().Settings.HangTimeout / progressSamples))
 	}
@@ -92,7 +103,7 @@ func (h *Host) sampleWhileServerIsSlow(ctx context.Context) {
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	running.Go(func() { reader.run(ctx, h.Database, period) })
+	running.Go(func() { reader.run(ctx, h.Database, period, &m.newConnection) })
 	var queued serverWaitTimer
 	running.Go(func() {
 		for next := range clock.Wakeups(ctx, nil) {
@@ -151,10 +162,15 @@ type activityReader struct {
 	at       cluster.Instant
 }
 
-func (r *activityReader) run(ctx context.Context, server db.Server, period time.Duration) {
+func (r *activityReader) run(ctx context.Context, server db.Server, period time.Duration, wait *serverWaitTimer) {
+	defer wait.end()
 	for {
 		call, cancel := context.WithTimeout(ctx, activityQueryTimeout)
+		wait.begin()
 		activity, err := server.Activity(call)
+		if call.Err() == nil {
+			wait.end()
+		}
 		cancel()
 		if err == nil {
 			r.mu.Lock()

@@ -145,6 +145,11 @@ func (h *Host) performDatabaseStep(ctx context.Context, s reconcile.Step) (node.
 		return h.resultWithGateState(ctx, h.openGateForReaders(ctx))
 
 	case reconcile.StepBlockReplication:
+		if s.EmptiesAckSet {
+			if err := h.Database.CheckCanStopWaitingForAcks(ctx); err != nil {
+				return node.StepResult{}, fmt.Errorf("the last replicas stay in the ack set, because the agent could not turn semi-sync off afterwards: %w", err)
+			}
+		}
 		return h.blockReplicationTo(ctx, s.Nodes)
 	case reconcile.StepUnblockReplication:
 		return h.resultWithGateState(ctx, h.Gate.UnblockReplicas(ctx, s.Nodes...))
@@ -153,6 +158,14 @@ func (h *Host) performDatabaseStep(ctx context.Context, s reconcile.Step) (node.
 	case reconcile.StepFence:
 		return h.fence(ctx, s.Epoch)
 
+	case reconcile.StepSemiSyncSource:
+		if record, _ := h.ClusterState(); !s.On && record.Primary == h.Self {
+			if err := h.stopWaitingForAcks(ctx); err != nil {
+				return node.StepResult{}, err
+			}
+			_, err := h.Observe(ctx)
+			return node.StepResult{}, err
+		}
 	case reconcile.StepWriteEpochMarker:
 		return h.writeEpochMarker(ctx, s.Epoch)
 	case reconcile.StepAdoptGTIDs:

@@ -109,6 +109,8 @@ type Database interface {
 	Session(ctx context.Context) (db.Session, error)
 	WriteEpochMarker(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) error
 	EnsureSchema(ctx context.Context) error
+	StopWaitingForAcks(ctx context.Context) error
+	CheckCanStopWaitingForAcks(ctx context.Context) error
 }
 
 // Runtime provides the clock and concurrency for steps. It is an interface because package sim uses

@@ -65,3 +65,20 @@ func (h *Host) closeSessionIfCurrent(session db.Session) {
 		h.session = nil
 	}
 }
+
+// stopWaitingForAcks turns semi-sync off on the primary. It takes the place of the shared session,
+// because a waiting commit may block that session's statements and a new login.
+func (h *Host) stopWaitingForAcks(ctx context.Context) error {
+	h.SessionUseMu.Lock()
+	defer h.SessionUseMu.Unlock()
+	h.SessionOpenMu.Lock()
+	defer h.SessionOpenMu.Unlock()
+	if err := ctx.Err(); err != nil {
+		return err // the shared session may now be the one used for fencing
+	}
+	if h.session != nil {
+		_ = h.session.Close()
+		h.session = nil
+	}
+	return h.Database.StopWaitingForAcks(ctx)
+}

@@ -65,6 +65,9 @@ type ServerFact struct {
 	// CommitsBlocked describes commits that are stuck in a hung server. It is set if commits have
 	// waited for the time in timing.hang while the binary log has not advanced.
 	CommitsBlocked string `json:"commits_blocked,omitempty"`
+	// LoginsBlocked is true if commits wait for an acknowledgement, and have blocked new connections for
+	// so long that the agent would have ended the wait if it could.
+	LoginsBlocked bool `json:"logins_blocked,omitempty"`
 	// ScanningBinlog is true if a binlog dump thread of this primary is reading the binary log
 	// while a replica receives nothing. That happens while the thread searches for the replica's
 	// GTID position.

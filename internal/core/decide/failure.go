@@ -93,6 +93,10 @@ func detectPrimaryFailure(w World, now cluster.Instant) primaryFailure {
 		return primaryFailure{why: cluster.PrimaryHung, detail: cluster.NewMessage("commits-hung",
 			"the server of %s does not answer its agent's status query; %s", p, f.Server.CommitsBlocked)}
 	}
+	if f.Server.LoginsBlocked && len(w.replicasReceivingFrom(p, now)) == 0 && w.hasSuitableCandidate(p, now) {
+		return primaryFailure{why: cluster.PrimaryHung, detail: cluster.NewMessage("logins-blocked",
+			"commits on %s wait for an acknowledgement, and block the logins of the replicas", p)}
+	}
 	if down := w.nodesWithMatchingProbeResult(p, now, isServerUnreachable); len(down) >= w.Settings.Majority() &&
 		len(w.replicasReceivingFrom(p, now)) == 0 && w.hasSuitableCandidate(p, now) {
 		return primaryFailure{why: cluster.PrimaryUnreachable,

@@ -10,14 +10,18 @@ import (
 func TestFailover_ReplacesPrimaryWithHungBinlog(t *testing.T) {
 	hung := editFact("db1", func(f *cluster.Fact) { f.Server.State = cluster.ServerHung })
 	blocked := editFact("db1", func(f *cluster.Fact) { f.Server.CommitsBlocked = "commits wait" })
+	noLogins := editFact("db1", func(f *cluster.Fact) { f.Server.LoginsBlocked = true })
+	disconnected := func(f *cluster.Fact) { f.Server.Replica.Receiver, f.Server.Replica.Receiving = false, false }
 	for name, tt := range map[string]struct {
 		world World
 		want  cluster.Reason
 	}{
-		"commits make no progress": {newWorld(hung, blocked), cluster.PrimaryHung},
-		"commits make progress":    {newWorld(hung), cluster.NoMajority},
-		"no replica is up":         {newWorld(hung, blocked, editFact("db2", serverDown), editFact("db3", serverDown)), cluster.NoEligibleCandidate},
-		"the server answers again": {newWorld(blocked), cluster.NoReason},
+		"commits make no progress":                 {newWorld(hung, blocked), cluster.PrimaryHung},
+		"commits make progress":                    {newWorld(hung), cluster.NoMajority},
+		"no replica is up":                         {newWorld(hung, blocked, editFact("db2", serverDown), editFact("db3", serverDown)), cluster.NoEligibleCandidate},
+		"logins are blocked":                       {newWorld(noLogins, editFact("db2", disconnected), editFact("db3", disconnected)), cluster.PrimaryHung},
+		"logins are blocked, and no replica is up": {newWorld(noLogins, editFact("db2", serverDown), editFact("db3", serverDown)), cluster.NoReason},
+		"the server answers again":                 {newWorld(blocked), cluster.NoReason},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if out := Next(tt.world, testNow); out.Why != tt.want || (out.Next != nil) != (tt.want == cluster.PrimaryHung) {

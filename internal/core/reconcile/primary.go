@@ -345,9 +345,10 @@ func planReplicationBlockChanges(in Input, plan *Plan) {
 
 	members := r.CurrentAckQuorum().Members
 	forbidden := in.Settings.LocalAckMembersForbiddenByStrictMode(r.CurrentAckQuorum())
-	cutsLastMembers := in.Settings.MustKeepLastAckMembers(r.CurrentAckQuorum()) && !slices.ContainsFunc(members, func(m cluster.NodeName) bool {
+	leavesNoMember := !slices.ContainsFunc(members, func(m cluster.NodeName) bool {
 		return !slices.Contains(cut, m) && !slices.Contains(in.Host.BlockedReplicas, m)
 	})
+	cutsLastMembers := leavesNoMember && in.Settings.MustKeepLastAckMembers(r.CurrentAckQuorum())
 	if cutsLastMembers {
 		// Do not block the last members of the ack set. They stay in the set, and commits wait for
 		// them.
@@ -361,7 +362,7 @@ func planReplicationBlockChanges(in Input, plan *Plan) {
 			plan.wakeNoLaterThan(in.Now)
 			return
 		}
-		plan.addStep(LaneGate, Step{StepKind: StepBlockReplication, Nodes: cut})
+		plan.addStep(LaneGate, Step{StepKind: StepBlockReplication, Nodes: cut, EmptiesAckSet: leavesNoMember && !in.Settings.WaitsOnEmptyAckSet()})
 		return
 	}
 	var uncut []cluster.NodeName

@@ -94,18 +94,19 @@ const (
 
 // Step is one action on this host. Fields that its kind does not use are zero and ignored.
 type Step struct {
-	StepKind   StepKind
-	Lane       Lane
-	Epoch      cluster.Epoch
-	Node       cluster.NodeName   // the other node that the step concerns, such as the replication source
-	Nodes      []cluster.NodeName // the nodes whose replication is blocked or unblocked
-	Position   gtid.Set           // the transactions that StepApply must apply
-	On         bool               // semi-sync steps: enable; StepReplicate: acknowledge; StepSetWritable: skip sequence numbers first; StepApply: ignore sequence order; StepCatchUp, StepDrain: slow the writers
-	ExtraAcks  int                // how many acknowledgements StepSemiSyncSource requires in addition to durability.acks
-	RelayLog   RelayLogAction     // what StepReplicate does with received but unapplied transactions
-	Urgent     bool               // the step cancels any running step in the server's step queue
-	RequestID  string             // the ID of the request, for StepRewind, StepReclone and StepCatchUp
-	SkipReason string             // why a backfill is impossible; empty if it should be tried
+	StepKind      StepKind
+	Lane          Lane
+	Epoch         cluster.Epoch
+	Node          cluster.NodeName   // the other node that the step concerns, such as the replication source
+	Nodes         []cluster.NodeName // the nodes whose replication is blocked or unblocked
+	Position      gtid.Set           // the transactions that StepApply must apply
+	On            bool               // semi-sync steps: enable; StepReplicate: acknowledge; StepSetWritable: skip sequence numbers first; StepApply: ignore sequence order; StepCatchUp, StepDrain: slow the writers
+	ExtraAcks     int                // how many acknowledgements StepSemiSyncSource requires in addition to durability.acks
+	RelayLog      RelayLogAction     // what StepReplicate does with received but unapplied transactions
+	EmptiesAckSet bool               // StepBlockReplication blocks the last replicas that could acknowledge
+	Urgent        bool               // the step cancels any running step in the server's step queue
+	RequestID     string             // the ID of the request, for StepRewind, StepReclone and StepCatchUp
+	SkipReason    string             // why a backfill is impossible; empty if it should be tried
 	// KeepApplier makes StepElectionPromise and StepStopReplication leave a stopped applier stopped.
 	KeepApplier bool
 }

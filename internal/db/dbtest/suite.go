@@ -39,6 +39,7 @@ func (d Driver) Run(t *testing.T) {
 		"observer":            testObserver,
 		"probes":              testProbes,
 		"refused accounts":    testRefusedAccounts,
+		"stop waiting":        testStopWaitingForAcks,
 		"blockers":            testListBlockers,
 		"applier progress":    testApplierProgress,
 		"sessions":            testSessions,

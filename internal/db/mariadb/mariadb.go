@@ -39,6 +39,7 @@ func newDialect() sqlbase.Dialect {
 		SessionThreadsSQL: `SELECT tid AS tid, command AS command, time AS seconds, state AS state, LEFT(info, 200) AS info
 			FROM information_schema.processlist WHERE command <> 'Sleep'`,
 		DisableOnReplicaClause: "DISABLE ON SLAVE",
+		EpochMarkerNoWaitSQL:   "SET STATEMENT lock_wait_timeout = 0 FOR " + sqlbase.SelectEpochMarkerSQL,
 		ListReplicasSQL:        "SHOW SLAVE HOSTS",
 		ReadOnlyOption:         "read-only",
 		Identify:               readServerIdentity,

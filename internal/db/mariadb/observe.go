@@ -19,8 +19,7 @@ type gtidCache struct {
 	binlogStart binlogStartCache
 }
 
-// observeSQL reads the server's state in one round trip. The query for the epoch marker comes last,
-// because it fails and ends the batch if Baton's schema is missing.
+// observeSQL reads the server's state in one round trip.
 const observeSQL = `SELECT @@global.read_only AS read_only, @@global.server_id AS server_id,
 	@@global.gtid_binlog_state AS state, @@global.gtid_slave_pos AS pos, @@global.log_bin_index AS log_index,
 	@@global.rpl_semi_sync_master_enabled AS source_semi, @@global.rpl_semi_sync_slave_enabled AS replica_semi,
@@ -28,8 +27,7 @@ const observeSQL = `SELECT @@global.read_only AS read_only, @@global.server_id A
 	@@global.rpl_semi_sync_master_wait_no_slave AS semi_alone,
 	@@global.sync_binlog = 1 AND @@global.innodb_flush_log_at_trx_commit = 3 AS durable;
 	` + showReplicaStatusSQL + `;
-	SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync%';
-	` + sqlbase.SelectEpochMarkerSQL
+	SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync%'`
 
 // Observe implements db.Observer.
 func (s *Server) Observe(ctx context.Context) (db.Observation, error) {
@@ -81,7 +79,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 			}, s.RequiredAcks),
 		},
 	}
-	return sqlbase.ObservationSample{Observation: o, Replica: r.Replica, Received: received, MarkerResult: results[3:],
+	return sqlbase.ObservationSample{Observation: o, Replica: r.Replica, Received: received, SourceVariablePrefix: "rpl_semi_sync_master",
 		ReplicaSemiSync: sqlbase.IsOn(v["replica_semi"]) || sqlbase.IsOn(semi["Rpl_semi_sync_slave_status"])}, nil
 }
 

@@ -33,7 +33,7 @@ func (s *Server) discountReplacedDumpThreads(ctx context.Context, f *cluster.Ser
 	if clients == 0 {
 		return nil
 	}
-	return s.ObserveConn.Use(ctx, func(l *sqlbase.Connection) error {
+	return s.StatusConn.Use(ctx, func(l *sqlbase.Connection) error {
 		// The query looks at every thread, so skip it while the connections are unchanged.
 		if was := s.distinctReplicas; clients == was.semiSyncClients && clients <= len(f.Connected) && slices.Equal(f.Connected, was.registered) {
 			return nil

@@ -23,7 +23,7 @@ type Server struct {
 	*sqlbase.Server
 
 	// distinctReplicas is the last state in which no replica had a replaced connection. It is used
-	// only while holding ObserveConn.
+	// only while holding StatusConn.
 	distinctReplicas replicaConnections
 
 	// superReadOnlyMu is locked while the driver temporarily turns super_read_only off to write as
@@ -66,6 +66,7 @@ func newDialect() sqlbase.Dialect {
 		SessionThreadsSQL: `SELECT t.thread_os_id AS tid, p.command AS command, p.time AS seconds, p.state AS state, LEFT(p.info, 200) AS info
 			FROM information_schema.processlist p JOIN performance_schema.threads t ON t.processlist_id = p.id WHERE p.command <> 'Sleep'`,
 		DisableOnReplicaClause: "DISABLE ON SLAVE", // MySQL 8.2 renamed ON SLAVE to ON REPLICA but accepts both
+		EpochMarkerNoWaitSQL:   "SELECT /*+ MAX_EXECUTION_TIME(50) */ MAX(epoch) FROM baton.epochs",
 		ListReplicasSQL:        "SHOW REPLICAS",
 		ReadOnlyOption:         "super-read-only",
 		Identify:               readServerIdentity,

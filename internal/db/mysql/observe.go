@@ -3,6 +3,8 @@ package mysql
 import (
 	"context"
 	"fmt"
+	"maps"
+	"strings"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -23,16 +25,13 @@ type parsedGTIDCache struct {
 }
 
 // observeSQL reads the server's state in one round trip. It reads the received GTID set before the
-// executed set, so that a transaction applied between the two reads is in both sets. The epoch
-// marker query comes last, because it fails and ends the batch if Baton's schema is missing.
+// executed set, so that a transaction applied between the two reads is in both sets.
 const observeSQL = showReplicaStatusSQL + `;
 	SELECT @@global.super_read_only AS read_only, @@global.read_only AS plain_read_only, @@global.server_id AS server_id, @@global.gtid_executed AS executed, @@global.gtid_owned AS owned,
 		@@global.gtid_purged AS purged, @@global.server_uuid AS uuid, @@global.log_bin_index AS log_index, @@global.gtid_mode AS gtid_mode,
 		@@global.sync_binlog = 1 AND @@global.innodb_flush_log_at_trx_commit = 1 AS durable,
 		(SELECT CONCAT(count_received_heartbeats, ' ', last_heartbeat_timestamp) FROM performance_schema.replication_connection_status WHERE channel_name = '') AS heartbeat;
-	SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync%';
-	SHOW GLOBAL VARIABLES LIKE 'rpl\_semi\_sync%';
-	` + sqlbase.SelectEpochMarkerSQL
+	SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync%'`
 
 // Observe implements db.Observer.
 func (s *Server) Observe(ctx context.Context) (db.Observation, error) {
@@ -46,12 +45,16 @@ func (s *Server) Observe(ctx context.Context) (db.Observation, error) {
 func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Identity) (sqlbase.ObservationSample, error) {
 	s.superReadOnlyMu.RLock()
 	began, isUndoing := time.Now(), s.isUndoing
-	results, err := sqlbase.QueryBatch(ctx, l, l.TranslateForServerVersion(observeSQL), 4)
+	results, err := sqlbase.QueryBatch(ctx, l, l.TranslateForServerVersion(observeSQL), 3)
 	s.superReadOnlyMu.RUnlock()
 	if err != nil {
 		return sqlbase.ObservationSample{}, err
 	}
-	r, v, reported := parseReplicaStatus(results[0]), results[1][0], sqlbase.ParseVariables(results[2], results[3])
+	r, v, reported := parseReplicaStatus(results[0]), results[1][0], sqlbase.ParseVariables(results[2])
+	sourcePrefix, err := addSemiSyncVariables(ctx, l, reported)
+	if err != nil {
+		return sqlbase.ObservationSample{}, err
+	}
 	r.resolveWorkerError(ctx, l)
 	s.foreignKeys.observe(id, r.IsApplierRunning() || !sqlbase.IsOn(v["plain_read_only"]))
 	semi := flavor.AddCurrentNameAliases(reported)
@@ -85,7 +88,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 		},
 	}
 	o.Server.GTIDsDisabled = v["gtid_mode"] != "ON"
-	sample := sqlbase.ObservationSample{Observation: o, Replica: r.Replica, MarkerResult: results[4:],
+	sample := sqlbase.ObservationSample{Observation: o, Replica: r.Replica, SourceVariablePrefix: sourcePrefix,
 		ReplicaSemiSync: sqlbase.IsOn(semi["rpl_semi_sync_replica_enabled"]) || sqlbase.IsOn(semi["Rpl_semi_sync_replica_status"])}
 	if r.Configured {
 		received, err := gtid.Parse(r.receivedGTIDs)
@@ -95,4 +98,34 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 		sample.Received = executed.Union(received)
 	}
 	return sample, nil
+}
+
+// addSemiSyncVariables adds the settings of the installed semi-sync plugins to their status variables,
+// and returns the prefix of the source's settings. It names each variable, because an account statement
+// that waits for an acknowledgement blocks SHOW VARIABLES.
+func addSemiSyncVariables(ctx context.Context, l *sqlbase.Connection, status map[string]string) (sourcePrefix string, err error) {
+	var columns []string
+	add := func(role string, settings ...string) (isInstalled bool) {
+		if _, isInstalled = status["Rpl_semi_sync_"+role+"_status"]; isInstalled {
+			for _, setting := range settings {
+				columns = append(columns, fmt.Sprintf("@@global.%[1]s AS %[1]s", "rpl_semi_sync_"+role+"_"+setting))
+			}
+		}
+		return isInstalled
+	}
+	for _, roles := range []struct{ source, replica string }{{"source", "replica"}, {"master", "slave"}} {
+		if add(roles.source, "enabled", "timeout", "wait_point", "wait_no_"+roles.replica, "wait_for_"+roles.replica+"_count") {
+			sourcePrefix = "rpl_semi_sync_" + roles.source
+		}
+		add(roles.replica, "enabled")
+	}
+	if len(columns) == 0 {
+		return "", nil
+	}
+	rows, err := l.Query(ctx, "SELECT "+strings.Join(columns, ", "))
+	if err != nil {
+		return "", fmt.Errorf("read the semi-sync settings: %w", err)
+	}
+	maps.Copy(status, rows[0])
+	return sourcePrefix, nil
 }

@@ -41,6 +41,7 @@ const (
 	ErNoTableInEngine   = 1932
 	ErStatementTimedOut = 1969
 	CrSSLConnection     = 2026 // a client library error, which a replica's receiver reports
+	ErQueryTimeout      = 3024
 	ErSessionWasKilled  = 3169
 	ErIdleTooLong       = 4031
 )

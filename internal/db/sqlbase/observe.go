@@ -19,16 +19,16 @@ type ObservationSample struct {
 	// ReplicaSemiSync is true if replica-side semi-sync is enabled or still active. After semi-sync
 	// is disabled, the replica still acknowledges transactions until its receiver thread restarts.
 	ReplicaSemiSync bool
-	// MarkerResult contains the result of SelectEpochMarkerSQL. It is empty if that query failed
-	// because Baton's schema is missing.
-	MarkerResult [][]map[string]string
+	// SourceVariablePrefix starts the names of the source's semi-sync variables, such as
+	// rpl_semi_sync_master. It is empty if the plugin is missing.
+	SourceVariablePrefix string
 }
 
-// RunObservation calls the driver's read function on the observation connection and builds an
+// RunObservation calls the driver's read function on the status connection and builds an
 // observation from its result.
 func (s *Server) RunObservation(ctx context.Context, read func(context.Context, *Connection, db.Identity) (ObservationSample, error)) (db.Observation, error) {
 	var o db.Observation
-	err := s.ObserveConn.Use(ctx, func(l *Connection) error {
+	err := s.StatusConn.Use(ctx, func(l *Connection) error {
 		id, err := s.CachedIdentity(ctx, l)
 		if err != nil {
 			return err
@@ -38,6 +38,12 @@ func (s *Server) RunObservation(ctx context.Context, read func(context.Context, 
 			return err
 		}
 		o = s.buildObservation(id, sample)
+		if err := s.ackStatements.prepare(ctx, l, sample.SourceVariablePrefix); err != nil {
+			return err
+		}
+		if o.Server.Marker, err = s.observeEpochMarker(ctx, l, o.Server); err != nil {
+			return err
+		}
 		return s.readConnectedReplicas(ctx, l, &o.Server)
 	})
 	if err != nil {
@@ -66,10 +72,35 @@ func (s *Server) buildObservation(id db.Identity, sample ObservationSample) db.O
 	if sample.Replica.Configured {
 		f.Replica.Received = sample.Received
 	}
-	if result := sample.MarkerResult; len(result) > 0 && len(result[0]) > 0 {
-		f.Marker = cluster.Epoch(ParseNumber(result[0][0]["MAX(epoch)"]))
-	}
 	return o
+}
+
+// markerReading is the epoch marker that was last read from a server process.
+type markerReading struct {
+	incarnation string
+	epoch       cluster.Epoch
+}
+
+// observeEpochMarker reads the server's newest epoch marker. A statement that waits for an
+// acknowledgement may have locked Baton's schema. The last reading then applies.
+func (s *Server) observeEpochMarker(ctx context.Context, l *Connection, f cluster.ServerFact) (cluster.Epoch, error) {
+	hasReading := s.lastMarker != nil && s.lastMarker.incarnation == f.Incarnation
+	mayBeLocked := !f.ReadOnly && (f.SemiSyncSource.Waiting > 0 || f.SemiSyncSource.Enabled && hasReading)
+	query := SelectEpochMarkerSQL
+	if mayBeLocked {
+		query = s.dialect.EpochMarkerNoWaitSQL
+	}
+	value, err := l.QueryValue(ctx, query)
+	switch outcome := ProbeOutcomeOf(err); {
+	// To an account without privileges on the schema, the server reports a missing schema as "access denied".
+	case err == nil, outcome == db.VerdictNoSchema, outcome == db.VerdictDenied:
+		s.lastMarker = &markerReading{f.Incarnation, cluster.Epoch(ParseNumber(value))}
+	case !mayBeLocked || outcome != db.VerdictLockWait && ErrorCode(err) != ErQueryTimeout:
+		return 0, err
+	case !hasReading:
+		return 0, nil
+	}
+	return s.lastMarker.epoch, nil
 }
 
 // ParseVariables converts results of SHOW VARIABLES and SHOW STATUS to a map from name to value.

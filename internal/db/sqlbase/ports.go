@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// AdditionalPorts implements db.Observer. It uses the same connection as Observe.
+// AdditionalPorts implements db.Observer.
 func (s *Server) AdditionalPorts(ctx context.Context) (ports []uint16, err error) {
 	add := func(text string) {
 		if port, err := strconv.ParseUint(text, 10, 16); err == nil && port != 0 {

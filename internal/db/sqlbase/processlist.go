@@ -163,9 +163,7 @@ func (s *Server) ListReplicas(ctx context.Context) (db.ConnectedReplicas, error)
 }
 
 // QueryBatch runs several statements in one round trip and requires at least minResults result
-// sets. If Baton's schema is missing, it returns the result sets read so far, without an error.
-// "Access denied" after the required result sets is treated in the same way, because the server
-// reports a missing schema like this to an account without privileges on it.
+// sets.
 func QueryBatch(ctx context.Context, l *Connection, statements string, minResults int) (results [][]map[string]string, err error) {
 	r, err := l.Conn.QueryContext(ctx, statements)
 	if err != nil {
@@ -181,11 +179,7 @@ func QueryBatch(ctx context.Context, l *Connection, statements string, minResult
 	}
 
 	if err := r.Err(); err != nil {
-		switch v := ProbeOutcomeOf(err); {
-		case v == db.VerdictNoSchema, v == db.VerdictDenied && len(results) >= minResults:
-		default:
-			return nil, err
-		}
+		return nil, err
 	}
 
 	if len(results) < minResults {

@@ -49,6 +49,8 @@ type Dialect struct {
 	// ReadPersistedOptions reads the options that override the option files at the next start. It
 	// is nil if the flavor has no such options.
 	ReadPersistedOptions func(context.Context, *Connection) ([]string, error)
+	// EpochMarkerNoWaitSQL is like SelectEpochMarkerSQL, but soon fails if the table is locked.
+	EpochMarkerNoWaitSQL string
 	// ListReplicasSQL lists the replicas that have registered with the server.
 	ListReplicasSQL string
 	// GroupCommitWait and GroupCommitCount are the names of the server variables for
@@ -60,8 +62,15 @@ type Dialect struct {
 // MariaDB share.
 type Server struct {
 	db.Config
-	ObserveConn   *SharedConn // connection for reading the server's state and other sessions
-	ReadProbeConn *SharedConn // connection for the read probe
+	// StatusConn reads the server's state. It runs no statement that a waiting commit can block,
+	// because the same commit may block a new login (see ack_release.go).
+	StatusConn    *SharedConn
+	ObserveConn   *SharedConn // connection for reading the server's settings and objects
+	ReadProbeConn *SharedConn // connection for reading the server's load and sessions
+
+	pingConn      *SharedConn // runs only ReadProbe, so that no other query of Baton delays it
+	ackStatements ackStatements
+	lastMarker    *markerReading // used only while holding StatusConn
 
 	dialect       Dialect
 	builtinProbe  writeProbe // Baton's own write probe
@@ -78,6 +87,8 @@ func Open(c db.Config, d Dialect) (*Server, error) {
 		return nil, fmt.Errorf("open a connection to the server at %q: %w", c.Socket, err)
 	}
 	s := &Server{Config: c, dialect: d}
+	s.StatusConn = newSharedConn(s.newDialer(c.Agent, true, nil))
+	s.pingConn = newSharedConn(s.newDialer(c.Agent, false, nil))
 	s.ObserveConn = newSharedConn(s.newDialer(c.Agent, true, nil))
 	s.ReadProbeConn = newSharedConn(s.newDialer(c.Agent, false, nil))
 	s.builtinProbe.conn = newSharedConn(s.newDialer(c.Writer, false, d.ProbeVariables))
@@ -90,7 +101,7 @@ func Open(c db.Config, d Dialect) (*Server, error) {
 func (s *Server) Close() error {
 	s.builtinProbe.closeConns()
 	s.businessProbe.closeConns()
-	return errors.Join(s.ObserveConn.closeConn(), s.ReadProbeConn.closeConn())
+	return errors.Join(s.StatusConn.closeConn(), s.pingConn.closeConn(), s.ObserveConn.closeConn(), s.ReadProbeConn.closeConn())
 }
 
 // WriteEpochMarker implements db.Server.

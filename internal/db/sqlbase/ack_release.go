@@ -1,0 +1,106 @@
+package sqlbase
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/baton-db/baton/internal/db"
+)
+
+// This file ends a primary's waits for semi-sync acknowledgements. A waiting statement keeps its locks.
+// On MySQL 8, an account statement holds the lock of the privilege cache, which blocks logins, KILL, SHOW
+// VARIABLES and the privilege check of SET GLOBAL. The server checks the privileges of a prepared
+// statement when it prepares it, so the statements are prepared in advance, on the status connection.
+
+// ackReleaseTimeout limits how long a statement of this file can delay the status queries.
+const ackReleaseTimeout = 3 * time.Second
+
+// ackStatement is a statement whose format takes the prefix of the source's semi-sync variables.
+type ackStatement struct{ name, format string }
+
+var (
+	stopWaitingStatement = ackStatement{"baton_stop_waiting", "SET GLOBAL %s_enabled = OFF"}
+	// trialStatement needs the same privilege as stopWaitingStatement, and changes nothing.
+	trialStatement = ackStatement{"baton_trial", "SET GLOBAL %[1]s_trace_level = @@global.%[1]s_trace_level"}
+)
+
+// ackStatements is the state of the prepared statements. It is used only while holding StatusConn.
+type ackStatements struct {
+	prefix     string      // see ObservationSample.SourceVariablePrefix
+	preparedOn *Connection // nil if they are not prepared
+}
+
+// prepare prepares the statements unless l already has them. The server may refuse that, for example
+// because of max_prepared_stmt_count. They then run as ordinary statements.
+func (a *ackStatements) prepare(ctx context.Context, l *Connection, prefix string) error {
+	if *a == (ackStatements{prefix, l}) {
+		return nil
+	}
+	if *a = (ackStatements{prefix: prefix}); prefix == "" {
+		return nil
+	}
+	for _, s := range []ackStatement{stopWaitingStatement, trialStatement} {
+		if err := l.Exec(ctx, "PREPARE "+s.name+" FROM "+Quote(fmt.Sprintf(s.format, prefix))); IsConnectionBroken(err) {
+			return fmt.Errorf("prepare the statement that turns semi-sync off: %w", err)
+		} else if err != nil {
+			return nil
+		}
+	}
+	a.preparedOn = l
+	return nil
+}
+
+func (a *ackStatements) execute(ctx context.Context, l *Connection, s ackStatement) error {
+	switch {
+	case a.prefix == "":
+		return nil // without the plugin, no commit waits
+	case a.preparedOn == l:
+		return l.Exec(ctx, "EXECUTE "+s.name)
+	}
+	return l.Exec(ctx, fmt.Sprintf(s.format, a.prefix))
+}
+
+// CheckCanStopWaitingForAcks implements db.Server.
+func (s *Server) CheckCanStopWaitingForAcks(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, ackReleaseTimeout)
+	defer cancel()
+	return s.StatusConn.Use(ctx, func(l *Connection) error { return s.ackStatements.execute(ctx, l, trialStatement) })
+}
+
+// StopWaitingForAcks implements db.Server. It holds the session lock, so the next Session ends its
+// statement if that is still running.
+func (s *Server) StopWaitingForAcks(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, ackReleaseTimeout)
+	defer cancel()
+	var hasLock string
+	err := s.StatusConn.Use(ctx, func(l *Connection) (err error) {
+		if hasLock, err = l.QueryValue(ctx, "SELECT GET_LOCK(?, 1)", sessionLockName); hasLock != "1" {
+			return err
+		}
+		return errors.Join(s.ackStatements.execute(ctx, l, stopWaitingStatement), l.Exec(ctx, "DO RELEASE_LOCK(?)", sessionLockName))
+	})
+	if err == nil && hasLock != "1" {
+		// Kill the earlier session for the next attempt. KILL may block, so it needs another connection.
+		if session, err := s.Session(ctx); err == nil {
+			session.Close()
+		}
+		err = db.ErrSessionBusy
+	}
+	if err != nil {
+		return fmt.Errorf("turn source semi-sync off: %w", err)
+	}
+	return nil
+}
+
+// areCommitsWaitingForAck reports whether the status connection shows commits that wait for an
+// acknowledgement. It waits for that connection only until queued ends.
+func (s *Server) areCommitsWaitingForAck(ctx, queued context.Context) bool {
+	var rows []map[string]string
+	err := s.StatusConn.Use(queued, func(l *Connection) (err error) {
+		rows, err = l.Query(ctx, `SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync\_%\_wait\_sessions'`)
+		return err
+	})
+	return err == nil && len(rows) > 0 && ParseNumber(rows[0]["Value"]) > 0
+}

@@ -1,0 +1,90 @@
+//go:build lab
+
+package e2e_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
+	"github.com/baton-db/baton/test/lab"
+	"github.com/baton-db/baton/test/lab/disk"
+)
+
+// TestReplicaLoss_KeepsPrimaryOfPair runs statements with locks while no replica can acknowledge them.
+func TestReplicaLoss_KeepsPrimaryOfPair(t *testing.T) {
+	t.Parallel()
+	runSubtestsInOneLab(t, lab.Options{Flavor: flavor.MySQL, Defaults: true, Servers: 2, Witness: true, Disks: disk.CheckRequirements() == nil},
+		labSubtest{"account statement", func(t *testing.T, l *lab.Lab) { testStatementSurvivesReplicaLoss(t, l, "CREATE USER early") }},
+		labSubtest{"lock on Baton's schema", func(t *testing.T, l *lab.Lab) {
+			testStatementSurvivesReplicaLoss(t, l, "CREATE DATABASE IF NOT EXISTS baton")
+		}},
+		labSubtest{"commits must wait", testReturningReplicaEndsBlockedLogins})
+}
+
+// requireSamePrimary returns a function that checks that there has been no election and no kill.
+func requireSamePrimary(t *testing.T, l *lab.Lab, primary string) (check func()) {
+	before, err := l.Agents.Status(testContext(t), primary)
+	noError(t, err)
+	return func() {
+		t.Helper()
+		after, err := l.Agents.Status(testContext(t), primary)
+		noError(t, err)
+		if kills := countLogOccurrences(t, l, logKilled, primary); after.Epoch != before.Epoch || kills != 0 {
+			t.Fatalf("got epoch %d and %d kills, want epoch %d and none", after.Epoch, kills, before.Epoch)
+		}
+	}
+}
+
+func healFaults(t *testing.T, l *lab.Lab) {
+	t.Helper()
+	_, err := l.Faults.Heal(testContext(t))
+	noError(t, err)
+}
+
+func testStatementSurvivesReplicaLoss(t *testing.T, l *lab.Lab, statement string) {
+	primary := currentPrimary(t, l)
+	defer requireSamePrimary(t, l, primary)()
+	mustInjectFault(t, l, "partition", replicaNames(l, primary)[0])
+	defer healFaults(t, l)
+	client := l.Servers.OpenWithTimeout(primary, waitLimit)
+	defer client.Close()
+	_, err := client.ExecContext(testContext(t), statement)
+	noError(t, err)
+}
+
+// With durability.alone: wait, the statement must not succeed, and only a failover lets the replica log in.
+func testReturningReplicaEndsBlockedLogins(t *testing.T, l *lab.Lab) {
+	primary := currentPrimary(t, l)
+	replica := replicaNames(l, primary)[0]
+	mustRunBaton(t, l, primary, "config", "set", "durability.alone=wait")
+	waitSteady(t, l)
+	checkSamePrimary := requireSamePrimary(t, l, primary)
+	mustInjectFault(t, l, "power", replica)
+	result := runInBackground(t, l, primary, "CREATE USER late")
+	waitForCondition(t, "the agent reports the blocked logins", func(ctx context.Context) error {
+		facts, err := l.Agents.Facts(ctx, primary)
+		if server := facts[cluster.NodeName(primary)].Server; err == nil && !server.LoginsBlocked {
+			err = fmt.Errorf("the server's state is %+v", server)
+		}
+		return err
+	})
+	_, err := waitCondition(testContext(t), l, primary, cluster.CommitsBlocked, true)
+	noError(t, err)
+	checkSamePrimary()
+
+	healFaults(t, l)
+	waitForCondition(t, "the statement has ended", func(context.Context) error {
+		if len(result) == 0 {
+			return errors.New("the statement still waits")
+		}
+		return nil
+	})
+	if <-result == nil {
+		t.Error("the statement succeeded without an acknowledgement")
+	}
+	waitSteady(t, l)
+}
