@@ -6,8 +6,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
+	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
@@ -22,6 +24,7 @@ func TestReplicaLoss_KeepsPrimaryOfPair(t *testing.T) {
 		labSubtest{"lock on Baton's schema", func(t *testing.T, l *lab.Lab) {
 			testStatementSurvivesReplicaLoss(t, l, "CREATE DATABASE IF NOT EXISTS baton")
 		}},
+		labSubtest{"all disks stall", testSharedStorageStallKillsNoServer},
 		labSubtest{"commits must wait", testReturningReplicaEndsBlockedLogins})
 }
 
@@ -87,4 +90,22 @@ func testReturningReplicaEndsBlockedLogins(t *testing.T, l *lab.Lab) {
 		t.Error("the statement succeeded without an acknowledgement")
 	}
 	waitSteady(t, l)
+}
+
+func testSharedStorageStallKillsNoServer(t *testing.T, l *lab.Lab) {
+	if !l.Disks {
+		t.Skipf("NOT TESTED: this machine cannot stall a disk: %v", disk.CheckRequirements())
+	}
+	primary := currentPrimary(t, l)
+	defer requireSamePrimary(t, l, primary)()
+	defer waitSteady(t, l)
+	defer healFaults(t, l)
+	mustInjectFault(t, l, "disk-stall", primary)
+	mustInjectFault(t, l, "disk-stall", replicaNames(l, primary)[0])
+	noError(t, waitStatus(testContext(t), l, "the status names both disks", []string{primary}, func(st api.Status) error {
+		if st.Verdict == nil || !strings.Contains(st.Verdict.Detail, "is stalled too") {
+			return fmt.Errorf("the verdict is %+v", st.Verdict)
+		}
+		return nil
+	}))
 }

@@ -254,6 +254,7 @@ func (h *Host) Start(ctx context.Context, start func(func())) {
 	start(func() { h.commitDelay.run(ctx) }) // in observe mode, this only undoes a commit delay set before the agent started
 	if !h.observeOnly {                      // observe mode skips the workers that change the server
 		start(func() { h.runWriteProbes(ctx) })
+		start(func() { h.watchSharedStorage(ctx) })
 		start(func() { h.flushHostCacheForBlockedNodes(ctx) })
 		start(func() { h.watchUnmanagedReplicas(ctx) })
 		start(func() { h.watchBinlogPositionSearch(ctx) })

@@ -102,6 +102,7 @@ type ServerFact struct {
 	Replica        ReplicaFact  `json:"replica,omitzero"`
 	SemiSyncSource SemiSyncFact `json:"semi_source,omitzero"`
 
+	Storage    StorageFact    `json:"storage,omitzero"`
 	Connection ConnectionFact `json:"connection,omitzero"`
 
 	// Channels are the replication channels from servers outside the cluster.
@@ -112,6 +113,12 @@ type ServerFact struct {
 	// ConnectedKnown is true if the agent could read the list in Connected. Reading the list needs
 	// a privilege that the agent may lack.
 	ConnectedKnown bool `json:"connected_known,omitempty"`
+}
+
+// StorageFact shows whether several servers wait for their disks at once, as on shared storage.
+type StorageFact struct {
+	IsWriteLate bool `json:"write_late,omitempty"` // the primary's write probe is overdue, so the replicas test their disks
+	IsStalled   bool `json:"stalled,omitempty"`    // this replica's test write is overdue, or was so within timing.hang
 }
 
 // ReplicaFact is the replica status of a server. The zero value means that the server has no

@@ -39,6 +39,9 @@ func findFailureRequiringFailover(w World, now cluster.Instant) (primaryFailure,
 	if held := checkFailoverLimits(w, f, now); held.Why != cluster.NoReason {
 		return primaryFailure{}, held
 	}
+	if held := checkFailoverCanHelp(w, f, now); held.Why != cluster.NoReason {
+		return primaryFailure{}, held
+	}
 	if n := len(timesInLastHour(w.Record.FailoverTimes, w.WallTime)); !f.byOperator && !w.isFailoverUnfinished() &&
 		w.Settings.MaxPerHour > 0 && n >= w.Settings.MaxPerHour {
 		// The hourly limit is reached, so prefer the old primary if its server is healthy again.

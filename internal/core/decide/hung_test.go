@@ -30,3 +30,29 @@ func TestFailover_ReplacesPrimaryWithHungBinlog(t *testing.T) {
 		})
 	}
 }
+
+func TestFailover_KillsPrimaryOnlyIfThatCanRestoreWrites(t *testing.T) {
+	fails := func(why cluster.Reason) func(*World) {
+		return editFact("db1", func(f *cluster.Fact) { f.Server.WriteError, f.Server.WriteErrorReason = "timeout", why })
+	}
+	stuck, deadlocked := fails(cluster.PrimaryDiskStuck), fails(cluster.PrimaryCannotWrite)
+	stalled := func(f *cluster.Fact) { f.Server.Storage.IsStalled = true }
+	noReplicas := func(w *World) { editFact("db2", serverDown)(w); editFact("db3", serverDown)(w) }
+	emptyAckSet := func(w *World) { w.Record.Quorums[len(w.Record.Quorums)-1].Members = nil }
+	for name, tt := range map[string]struct {
+		world World
+		want  cluster.Reason
+	}{
+		"one replica's disk works":      {newWorld(stuck, editFact("db2", stalled)), cluster.PrimaryDiskStuck},
+		"all disks stall":               {newWorld(deadlocked, editFact("db2", stalled), editFact("db3", stalled)), cluster.NoEligibleCandidate},
+		"a restart repairs no disk":     {newWorld(stuck, noReplicas, emptyAckSet), cluster.NoEligibleCandidate},
+		"a restart ends a deadlock":     {newWorld(deadlocked, noReplicas, emptyAckSet), cluster.PrimaryCannotWrite},
+		"the election would lack votes": {newWorld(deadlocked, noReplicas), cluster.NoEligibleCandidate},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if out := Next(tt.world, testNow); out.Why != tt.want || (out.Next == nil) != (tt.want == cluster.NoEligibleCandidate) {
+				t.Errorf("got %q (%s), want %q", out.Why, out.Detail, tt.want)
+			}
+		})
+	}
+}

@@ -70,7 +70,7 @@ func (n *Node) buildFullFact(in reconcile.Input, wall time.Time) cluster.Fact {
 		f.Server.Filters = n.Filters
 	}
 	f.Commits, f.Discarded = n.Commits.CommitWatch, n.relayLog.report()
-	f.Server.CommitsBlocked = n.CommitsBlocked
+	f.Server.CommitsBlocked, f.Server.Storage = n.CommitsBlocked, n.storage
 	f.Store, f.Unconfirmed = n.Store, n.cannotRuleOutRecoveryElsewhere(in.Now)
 	f.SupportsExpiry = true
 	f.RunsCatchUp, f.CatchUp = true, n.switchoverCatchUpProgress()

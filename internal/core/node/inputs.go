@@ -68,6 +68,9 @@ func (n *Node) SetUnfinishedReclone(why string) { n.Host.UnfinishedReclone = why
 // SetDiskUnfit stores why no server may be started on the data disk, or "".
 func (n *Node) SetDiskUnfit(why string) { n.Host.DiskUnfit = why }
 
+// SetStorage stores the signs of a stalled disk.
+func (n *Node) SetStorage(s cluster.StorageFact) { n.storage = s }
+
 // SetIsolation stores how the server's namespaces differ from the agent's.
 func (n *Node) SetIsolation(i cluster.Isolation) { n.Isolation = i }
 

@@ -77,6 +77,7 @@ type serverObservations struct {
 	WriteError       string
 	WriteErrorReason cluster.Reason
 	CommitsBlocked   string // set if the server is hung and its commits make no progress
+	storage          cluster.StorageFact
 	Isolation        cluster.Isolation
 	UnfitReason      string   // why the server's settings are unsuitable for a primary
 	Filters          []string // the server's replication and binary log filters

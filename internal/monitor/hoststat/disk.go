@@ -45,6 +45,19 @@ func ReadDisk(dir string) (detect.DiskState, error) {
 	return d, nil
 }
 
+// WriteTestBlock writes one block to an unnamed file in dir, and returns when it is on the disk.
+func WriteTestBlock(dir string) error {
+	if _, err := ReadDisk(dir); err != nil { // NFS has no unnamed files, but this call waits for its server
+		return err
+	}
+	f, err := os.OpenFile(dir, unix.O_TMPFILE|unix.O_WRONLY|unix.O_DSYNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(make([]byte, 4096))
+	return errors.Join(err, f.Close())
+}
+
 // DiskStats holds a disk's I/O counters: the number of completed requests since it was attached,
 // their total time including queueing, and the number of requests in flight.
 type DiskStats struct {

@@ -1,0 +1,40 @@
+package decide
+
+import (
+	"slices"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// checkFailoverCanHelp returns why replacing a hung or failing primary would not restore writes. Such a
+// primary is left running, because fencing would kill its server, which may still recover. Outcome.Why
+// is NoReason if another node can take over, or a restart of the server may help.
+func checkFailoverCanHelp(w World, f primaryFailure, now cluster.Instant) Outcome {
+	isDiskFailure := slices.Contains([]cluster.Reason{cluster.PrimaryDiskFull, cluster.PrimaryDiskReadOnly, cluster.PrimaryDiskStuck}, f.why)
+	if !isDiskFailure && f.why != cluster.PrimaryHung && f.why != cluster.PrimaryCannotWrite {
+		return Outcome{}
+	}
+	p, q := w.Record.Primary, w.Record.CurrentAckQuorum()
+	var stalled []cluster.NodeName
+	for _, n := range w.Settings.Nodes {
+		switch {
+		case n.Name != p && w.fact(n.Name).Server.Storage.IsStalled && w.isFactFresh(n.Name, now, w.maxFactAge()):
+			stalled = append(stalled, n.Name)
+		case w.canTakeOver(n, p, now):
+			return Outcome{}
+		}
+	}
+	liveMembers := slices.DeleteFunc(slices.Clone(q.Members), func(m cluster.NodeName) bool { return !w.isAlive(m, now) })
+	lacksVotes := len(q.Members) > 0 && len(liveMembers) < q.RequiredVoteCount() // see quorumsAdjustedForRestarts
+
+	var why *cluster.Message
+	switch {
+	case len(stalled) > 0:
+		why = cluster.NewMessage("storage-stalled", "%s; no failover starts, because the disk of %s is stalled too", f.detail, formatNames(stalled))
+	case isDiskFailure, lacksVotes:
+		why = cluster.NewMessage("failover-cannot-help", "%s; no other node could take over, and a restart would not restore writes", f.detail)
+	default:
+		return Outcome{}
+	}
+	return noChangeWithMessage(cluster.NoEligibleCandidate, why).withWakeupTime(w.Lease.ExpiresAt(w.Settings))
+}
