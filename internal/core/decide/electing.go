@@ -110,6 +110,11 @@ func awaitVotesCoveringAckedWrites(w World, votedNodes []cluster.NodeName, now c
 			"waiting for the promise of %s, which is healthy although it lost its lease", w.Record.Previous)).withWakeupTime(until)
 	}
 
+	if until := w.PhaseStartedAt.Add(maxRestartWait); now < until && !w.Record.Force && w.isHungPrimaryNeededAsReplica(votedNodes, now) {
+		return noChange(cluster.AwaitingPromises, fmt.Sprintf(
+			"waiting for the restart of %s, because no commit could be acknowledged without it", w.Record.Previous)).withWakeupTime(now.Add(w.Settings.PollInterval()))
+	}
+
 	if (w.Record.CurrentAckQuorum().K == 0 || w.reliesOnRestartedPrimary(votedNodes)) && !w.Record.Force {
 		if until, more := w.shouldAwaitMoreVotes(votedNodes, now); more {
 			return noChange(cluster.AwaitingPromises, "waiting for more nodes to vote in the election").withWakeupTime(until)

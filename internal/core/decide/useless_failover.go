@@ -2,8 +2,10 @@ package decide
 
 import (
 	"slices"
+	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // checkFailoverCanHelp returns why replacing a hung or failing primary would not restore writes. Such a
@@ -37,4 +39,20 @@ func checkFailoverCanHelp(w World, f primaryFailure, now cluster.Instant) Outcom
 		return Outcome{}
 	}
 	return noChangeWithMessage(cluster.NoEligibleCandidate, why).withWakeupTime(w.Lease.ExpiresAt(w.Settings))
+}
+
+// maxRestartWait is how long an election waits if isHungPrimaryNeededAsReplica is true.
+const maxRestartWait = 5 * time.Minute
+
+// isHungPrimaryNeededAsReplica reports whether a MySQL primary that hung has not voted yet, and no new
+// primary could commit without it. Its last statement may be one that cannot be rewound. With its vote,
+// the new primary gets that statement, so the old primary does not diverge.
+func (w World) isHungPrimaryNeededAsReplica(votedNodes []cluster.NodeName, now cluster.Instant) bool {
+	p := w.Record.Previous
+	if w.Record.Reason != cluster.PrimaryHung || w.Settings.Durability != cluster.Lossless || !w.Settings.WaitsOnEmptyAckSet() {
+		return false
+	}
+	mayStillVote := !slices.Contains(votedNodes, p) && w.isFactFresh(p, now, w.maxFactAge()) && w.fact(p).HoldReason == ""
+	others := slices.DeleteFunc(w.Settings.DataNodesExcept(p), func(n cluster.NodeName) bool { return !w.isAlive(n, now) })
+	return mayStillVote && w.fact(p).Server.Flavor == flavor.MySQL && len(others) <= w.Settings.Acks
 }
