@@ -37,7 +37,7 @@ func (s *blockSignals) observeProbe(a detect.WriteAttempt) {
 	if a.Outcome != s.outcome {
 		s.outcome, s.since = a.Outcome, a.StartedAt
 	}
-	s.wakeIf(a.Outcome == detect.WriteLocked || a.Outcome == detect.WriteAwaitsAck || a.Outcome == detect.WriteRefused)
+	s.wakeIf(a.Outcome == detect.WriteLocked || a.Outcome == detect.WriteAwaitsAck)
 }
 
 func (s *blockSignals) lastProbe() (detect.WriteOutcome, cluster.Instant) {
@@ -103,10 +103,6 @@ func (h *Host) findWriteBlocks(ctx context.Context) map[cluster.Reason]writeBloc
 	found, c := map[cluster.Reason]writeBlock{}, h.opts.ActiveConfig().Config
 	outcome, since := h.blocks.lastProbe()
 	age := clock.Now().Sub(since)
-	_, facts := h.opts.ClusterState()
-	if server := facts[c.Node].Server; outcome == detect.WriteRefused && server.IsReadable() && server.SemiSyncSource.Stuck {
-		outcome, age = detect.WriteAwaitsAck, 0
-	}
 	switch outcome {
 	case detect.WriteAwaitsAck:
 		found[cluster.CommitsBlocked] = writeBlock{detail: "commits wait for a replica's acknowledgement", age: age}

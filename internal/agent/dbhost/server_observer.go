@@ -45,6 +45,8 @@ type serverObserver struct {
 	lastReadPID int
 
 	isHung atomic.Bool
+	// ackWaitSeenAt is the cluster.Instant at which commits were last known to wait for an acknowledgement.
+	ackWaitSeenAt atomic.Int64
 }
 
 func (o *serverObserver) run(ctx context.Context) {
@@ -89,6 +91,9 @@ func (o *serverObserver) observe(ctx context.Context) (cluster.ServerFact, error
 		o.log.Debug("failed to read the database server's state", "state", fact.State, "err", err)
 	}
 
+	if semi := fact.SemiSyncSource; err == nil && semi.Waiting > 0 || fact.IsReadable() && semi.Stuck {
+		o.ackWaitSeenAt.Store(int64(clock.Now()))
+	}
 	o.isHung.Store(fact.State == cluster.ServerHung)
 	o.report(fact, began)
 	return fact, err

@@ -175,7 +175,10 @@ func (h *Host) probeWrite(ctx context.Context, timeout time.Duration, probe func
 	defer cancel()
 	w := detect.WriteAttempt{StartedAt: clock.Now()}
 	response := probe(ctx)
-	w.EndedAt, w.Outcome = clock.Now(), classify(response.Verdict)
+	if w.EndedAt = clock.Now(); h.isBlockedByAckWait(w, response.Verdict) {
+		response.Verdict = db.VerdictAckWait
+	}
+	w.Outcome = classify(response.Verdict)
 	w.Message = strings.TrimSpace(string(response.Verdict) + " " + response.Detail)
 	if response.Verdict == db.VerdictTimeout && response.Detail != "" {
 		w.Message = response.Detail // the detail already says that the probe timed out
@@ -187,6 +190,20 @@ func (h *Host) probeWrite(ctx context.Context, timeout time.Duration, probe func
 		w.BlockedThreads = hoststat.BlockedThreads(h.process.pid())
 	}
 	return w, response
+}
+
+// isBlockedByAckWait reports whether the server's status shows an acknowledgement wait that a failed probe
+// could not detect. Waiting commits may block the probe's logins, or occupy all threads of a thread pool.
+func (h *Host) isBlockedByAckWait(w detect.WriteAttempt, v db.ProbeOutcome) bool {
+	switch v {
+	case db.VerdictTimeout:
+		return cluster.Instant(h.observer.ackWaitSeenAt.Load()) > w.StartedAt.Add(w.EndedAt.Sub(w.StartedAt)/3)
+	case db.VerdictDenied:
+		_, facts := h.opts.ClusterState()
+		server := facts[h.opts.Config.Node].Server
+		return server.IsReadable() && server.SemiSyncSource.Stuck
+	}
+	return false
 }
 
 // classifyBuiltinWriteProbe converts the result of Baton's own write probe to a

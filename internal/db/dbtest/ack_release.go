@@ -68,16 +68,10 @@ func testStopWaitingForAcks(t *testing.T, d Driver) {
 		if o.Server.Marker != 7 || len(done) > 0 || !n.observe().Server.SemiSyncSource.IsEnforced() {
 			t.Fatalf("%s: want marker 7 and a waiting statement after the check, got %+v", statement, o.Server)
 		}
-		if statement == loggedStatements[0] { // the probe has not logged in yet
-			n.waitForVerdict(statement, db.VerdictAckWait)
-		}
 		must(statement, n.db.StopWaitingForAcks(testContext(t)))
 		must(statement, <-done)
 		if strings.Contains(statement, "LOCK") {
 			must("unlock", <-start("UNLOCK TABLES"))
-		}
-		if statement == loggedStatements[0] {
-			n.waitForVerdict(statement, db.VerdictOK)
 		}
 	}
 

@@ -93,14 +93,3 @@ func (s *Server) StopWaitingForAcks(ctx context.Context) error {
 	}
 	return nil
 }
-
-// areCommitsWaitingForAck reports whether the status connection shows commits that wait for an
-// acknowledgement. It waits for that connection only until queued ends.
-func (s *Server) areCommitsWaitingForAck(ctx, queued context.Context) bool {
-	var rows []map[string]string
-	err := s.StatusConn.Use(queued, func(l *Connection) (err error) {
-		rows, err = l.Query(ctx, `SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync\_%\_wait\_sessions'`)
-		return err
-	})
-	return err == nil && len(rows) > 0 && ParseNumber(rows[0]["Value"]) > 0
-}

@@ -244,23 +244,6 @@ func (p *pendingWrite) isDone() bool {
 // diagnoseStuckWrite finds out why a probe write has not finished: the commit is waiting for a
 // semi-sync acknowledgement, it is waiting for a lock, or the server cannot write.
 func (s *Server) diagnoseStuckWrite(ctx context.Context, began time.Time, w *writeProbe, p *pendingWrite) db.ProbeResult {
-	// A waiting commit may block the logins of the probe and of the process list query.
-	queued, cancel := context.WithCancel(ctx)
-	defer cancel()
-	areWaiting := make(chan bool, 1)
-	go func() { areWaiting <- s.areCommitsWaitingForAck(ctx, queued) }()
-	result := s.diagnoseByProcessList(ctx, began, w, p)
-	isUnexplained := result.Verdict == db.VerdictTimeout || result.Verdict == db.VerdictDenied && !p.isDone()
-	if !isUnexplained {
-		cancel()
-	}
-	if <-areWaiting && isUnexplained {
-		return db.ProbeResult{Verdict: db.VerdictAckWait, Duration: time.Since(began)}
-	}
-	return result
-}
-
-func (s *Server) diagnoseByProcessList(ctx context.Context, began time.Time, w *writeProbe, p *pendingWrite) db.ProbeResult {
 	thread := w.connectionIDOf(p)
 	if thread == 0 {
 		// The write has not even connected. Cancel it, so that the next probe starts again.
