@@ -59,7 +59,7 @@ func nodeProblemReasons() []Entry {
 		{cluster.CommitsBlocked, Critical, "Commits on the primary wait for a replica's acknowledgement.",
 			"For 3 s, every write probe has waited for a semi-sync acknowledgement.",
 			"Baton reports an outage. It continues without the replicas only if the durability settings allow that.",
-			"Restore a replica. If the cluster is paused, run `baton resume`."},
+			"Restore a replica. If the cluster is paused, run `baton resume`. On MySQL 8, a waiting account statement also blocks logins, so Baton must kill the server when a replica returns. Setting durability.alone to continue first avoids that."},
 		{cluster.ConnectionsExhausted, Critical, "The primary refuses new clients with error 1040.",
 			"For 3 s, the number of connections has been at max_connections. Connected clients can still write.",
 			"Baton fails over only if health.connections says so, because the clients would also fill the next primary.",

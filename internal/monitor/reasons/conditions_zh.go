@@ -58,7 +58,7 @@ var conditionsZH = map[cluster.Reason]translation{
 	cluster.CommitsBlocked: {"主库上的提交在等待从库确认。",
 		"连续 3 秒，每次写入探测都在等待半同步确认。",
 		"报告写入中断。仅当持久性设置允许时，才在没有从库的情况下继续。",
-		"恢复一个从库。如果集群已暂停，执行 `baton resume`。"},
+		"恢复一个从库。如果集群已暂停，执行 `baton resume`。在 MySQL 8 上，等待中的账号语句还会阻塞登录，因此从库恢复时 Baton 必须杀掉数据库进程。先把 `durability.alone` 设为 `continue` 可以避免。"},
 	cluster.ConnectionsExhausted: {"主库以错误 1040 拒绝新的客户端。",
 		"连接数连续 3 秒达到 max_connections。已连接的客户端仍可写入。",
 		"仅当 health.connections 如此配置时才做故障切换，因为客户端同样会占满下一个主库。",
