@@ -3,12 +3,10 @@
 package e2e_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/baton-db/baton/internal/core/flavor"
@@ -133,13 +131,8 @@ func testCrashedPrimaryIsRecloned(t *testing.T, l *lab.Lab) {
 	sparse := filepath.Join(dir, "app", "large")
 	noError(t, errors.Join(os.WriteFile(sparse, nil, 0o644), os.Truncate(sparse, 11<<30)))
 	c.failOver("power")
-	waitForCondition(t, "the reclone is refused", func(context.Context) error {
-		if !strings.Contains(readAgentLog(t, l, old), "the data of "+large+" and the old data of earlier reclones exceed rejoin.reclone_limit") {
-			return errors.New("the agent has not logged the cause")
-		}
-		return nil
-	})
-	waitForBatonOutput(t, l, c.primary, []string{"status"}, "baton rejoin "+old+" --reclone")
+	waitForBatonOutput(t, l, c.primary, []string{"status"}, "baton rejoin "+old+" --reclone",
+		"no automatic reclone: the data of "+large+" and the old data of earlier reclones exceed rejoin.reclone_limit")
 	noError(t, os.Remove(sparse))
 	retryBatonUntilSuccess(t, l, old, "restart") // the agent would measure again only after 30 s
 

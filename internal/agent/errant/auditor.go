@@ -55,6 +55,7 @@ type TransactionReport struct {
 	hasUnmanagedAcks   bool // a replica outside the cluster may have acknowledged commits
 	isWrittenAsReplica bool
 	recloneBytes       int64          // see cluster.ErrantSummary.RecloneBytes
+	recloneObstacle    string         // see cluster.ErrantSummary.RecloneObstacle
 	comparison         *RowComparison // comparison with the primary's rows; nil if not done yet
 }
 
@@ -73,7 +74,7 @@ func (a TransactionReport) toErrantSummary() cluster.ErrantSummary {
 		What: what, ReportPath: filepath.Join(a.Dir, txreport.ReportFile), Undoable: blocker == "", UndoObstacle: blocker,
 		Unacknowledged: a.Summary.AckStatus() == txreport.NotAcknowledged, NoDataChanged: a.Summary.ChangesNoData(),
 		ForeignAcks: a.hasUnmanagedAcks, WrittenAsReplica: a.isWrittenAsReplica, BatonOnly: a.Summary.ChangesOnlyBatonSchema(),
-		RecloneBytes: a.recloneBytes,
+		RecloneBytes: a.recloneBytes, RecloneObstacle: a.recloneObstacle,
 	}
 }
 
@@ -104,7 +105,7 @@ func (a *auditor) run(ctx context.Context) {
 		case now.errant.IsZero():
 			last = TransactionReport{}
 		case a.needsReclone(last) && last.errant.Equal(now.errant):
-			last.recloneBytes = a.measureReclone(ctx) // the operator may have freed disk space or changed the limit
+			last.recloneBytes, last.recloneObstacle = a.measureReclone(ctx) // the operator may have freed disk space or changed the limit
 			a.OnAudit(last.errant, last.toErrantSummary())
 		default:
 			last = a.audit(ctx, now)
@@ -124,7 +125,7 @@ func (a *auditor) audit(ctx context.Context, now nodeState) TransactionReport {
 	found.hasUnmanagedAcks = now.primaryEpoch.Commits.ForeignAcks
 	found.isWrittenAsReplica = now.primaryEpoch.isBefore(now.errant)
 	if a.needsReclone(found) {
-		found.recloneBytes = a.measureReclone(ctx)
+		found.recloneBytes, found.recloneObstacle = a.measureReclone(ctx)
 	}
 	if ctx.Err() != nil {
 		return found
@@ -160,17 +161,20 @@ func (a *auditor) recordRefusedRewind(errant gtid.Set) {
 	notifyNonBlocking(a.wake)
 }
 
-// measureReclone returns cluster.ErrantSummary.RecloneBytes, and logs once why it is 0.
-func (a *auditor) measureReclone(ctx context.Context) int64 {
+// measureReclone returns cluster.ErrantSummary.RecloneBytes and RecloneObstacle, and logs the obstacle once.
+func (a *auditor) measureReclone(ctx context.Context) (size int64, obstacle string) {
 	if a.MeasureReclone == nil {
-		return 0
+		return 0, ""
 	}
 	size, err := a.MeasureReclone(ctx)
-	if err != nil && err.Error() != a.recloneObstacle && ctx.Err() == nil {
+	if err == nil || ctx.Err() != nil {
+		return size, ""
+	}
+	if err.Error() != a.recloneObstacle {
 		a.recloneObstacle = err.Error()
 		a.Log.Warn("this server cannot be recloned automatically", "err", err)
 	}
-	return size
+	return 0, err.Error()
 }
 
 // findOrCreateReport returns the report on the node's current errant transactions. It writes the

@@ -242,12 +242,16 @@ type ErrantSummary struct {
 	// that earlier reclones have kept. It is 0 unless the node has found that it can receive a copy
 	// without an operator.
 	RecloneBytes int64 `json:"reclone_bytes,omitempty"`
+	// RecloneObstacle explains why the node has refused an automatic reclone, such as a lack of disk space.
+	RecloneObstacle string `json:"reclone_obstacle,omitempty"`
 }
 
 func (l ErrantSummary) String() string {
 	switch {
 	case l.ReportPath == "":
 		return l.What
+	case l.RecloneObstacle != "":
+		return l.What + ", which no client saw committed; no automatic reclone: " + l.RecloneObstacle + "; see " + l.ReportPath
 	case l.NoDataChanged:
 		return l.What + ", which changed no data; see " + l.ReportPath
 	case l.Unacknowledged:
