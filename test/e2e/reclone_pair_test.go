@@ -31,6 +31,9 @@ func TestReclone_PreservesObjectsOfPair(t *testing.T) {
 				c.testWritesWithoutGTIDsAreRemembered(t)
 			}
 			c.testOnlyCopyIsHeld(t)
+			if flavorName == flavor.MariaDB {
+				c.testBackoffSurvivesRestart(t)
+			}
 		})
 	}
 }
@@ -68,6 +71,16 @@ func (c recloneCase) testOnlyCopyIsHeld(t *testing.T) {
 		"lacks: schema `archive`, account `backup`@`localhost`, table `app`.`old`. ")
 	awaitValue(t, l, c.node, "SELECT COUNT(*) FROM app.old", "0")
 	waitForBatonOutput(t, l, c.primary, []string{"history"}, "automatic reclone of "+c.node+" from "+c.donor+": failed", "`archive`", "the old data is kept in")
+}
+
+// testBackoffSurvivesRestart causes a second automatic reclone after the failure in testOnlyCopyIsHeld.
+func (c recloneCase) testBackoffSurvivesRestart(t *testing.T) {
+	l := c.l
+	mustRunBaton(t, l, c.primary, "rejoin", c.node, "--rewind", "--yes")
+	waitSteady(t, l)
+	retryBatonUntilSuccess(t, l, c.node, "restart")
+	execOn(t, l, c.node, "CREATE DATABASE errant")
+	waitForBatonOutput(t, l, c.primary, []string{"status"}, "waiting 5s, because the last attempt failed")
 }
 
 func (c recloneCase) testOldDataIsReported(t *testing.T) {

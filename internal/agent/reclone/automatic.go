@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -98,31 +97,11 @@ func (c *Cloner) approveIfAutomatic(ctx context.Context, s reconcile.Step) error
 	if j := c.ClusterRecord().RejoinOf(c.Self); j != nil && j.By != "" {
 		return nil
 	}
-	if wait := time.Until(c.retry.until); wait > 0 {
-		c.reportStep(fmt.Sprintf("waiting %s, because the last attempt failed: %v", c.retry.delay, c.retry.cause))
-		if !clock.Sleep(ctx, wait) {
+	if c.retry.Delay > 0 {
+		c.reportStep(fmt.Sprintf("waiting %s, because the last attempt failed: %s", c.retry.Delay, c.retry.Cause))
+		if !clock.Sleep(ctx, c.retry.Delay) {
 			return ctx.Err()
 		}
 	}
 	return c.checkDonorHasAllObjects(ctx, s)
-}
-
-const minRetryDelay, maxRetryDelay = 5 * time.Second, 10 * time.Minute
-
-// retryDelay spaces automatic reclones. The cluster repeats one whose donor has failed, and the load
-// of the copy may have caused that failure.
-type retryDelay struct {
-	delay time.Duration
-	until time.Time
-	cause error
-}
-
-func (r *retryDelay) recordResult(ctx context.Context, err error) {
-	switch {
-	case err == nil:
-		*r = retryDelay{}
-	case ctx.Err() == nil:
-		r.delay = min(max(2*r.delay, minRetryDelay), maxRetryDelay)
-		r.until, r.cause = time.Now().Add(r.delay), err
-	}
 }

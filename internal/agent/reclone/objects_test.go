@@ -69,7 +69,11 @@ func TestAutomaticReclone_BacksOffAfterFailures(t *testing.T) {
 		r := newRecloneFixture(t)
 		var progress string
 		r.Database, r.ReportProgress = listingServer{err: errors.New("denied")}, func(text string, _ cluster.CopyProgress) { progress = text }
-		for _, seconds := range []float64{0, 5, 10, 20, 40, 80, 160, 320, 600, 600} {
+		for _, seconds := range []float64{0, 5, 10, 20, 40, 80, 160, 320, 600, 600, 0, 5} {
+			r.retry = retryDelay{} // the agent restarts
+			if seconds == 0 {
+				<-time.After(2 * retryDelayExpiry)
+			}
 			began := time.Now()
 			if _, err := r.Run(t.Context(), recloneStep); err == nil || time.Since(began).Seconds() != seconds {
 				t.Errorf("got %v after %s, want a failure after %v s", err, time.Since(began), seconds)

@@ -88,7 +88,8 @@ func (c *Cloner) dataDir(ctx context.Context) (datadir.Dir, error) {
 // data, and only then swaps the copy and the data. If the swap happened before an agent restart,
 // Run continues with the steps after it.
 func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err error) {
-	defer func() { c.retry.recordResult(ctx, err) }()
+	c.loadRetryDelay()
+	defer func() { c.updateRetryDelay(ctx, err) }()
 	at, err := c.journal().Load()
 	if err != nil {
 		return "", err
