@@ -15,6 +15,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/binlog/txreport"
 	"github.com/baton-db/baton/internal/platform/container"
 )
 
@@ -56,6 +57,9 @@ func Open(o Options) (*Manager, error) {
 	a := &auditor{Options: o, wake: make(chan struct{}, 1)}
 	a.fetchRowStates = a.requestRowStates
 	a.loadReportedGTIDs()
+	if err := txreport.RemoveUnfinishedReports(o.AuditDir); err != nil {
+		o.Log.Warn("failed to remove an unfinished report on errant transactions", "err", err)
+	}
 	d := &crashBinlogArchive{Options: o, auditor: a, dir: filepath.Join(o.StateDir, "dead-log"),
 		wake: make(chan struct{}, 1), handledIncarnations: map[string]bool{}}
 	return &Manager{a, d, &rewinder{o, a}}, d.loadSavedLogs()

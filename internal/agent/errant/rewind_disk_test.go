@@ -2,6 +2,7 @@ package errant
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -20,6 +21,29 @@ func TestRewind_SavesOnlyNeededLogsAndChecksSpace(t *testing.T) {
 	d.resetAndDiverge(t, largeHistory...)
 	d.diverge(t, "DELETE FROM app.t")
 	d.rewindWithSmallDisk(t)
+}
+
+// The binary log of 600 kB fits into the usable 1 MiB, but the text files do not.
+func TestReport_LeavesReservedDiskSpaceFree(t *testing.T) {
+	d := newDivergedServer(t)
+	d.resetAndDiverge(t, largeHistory[0])
+	d.diverge(t, "INSERT INTO app.large SELECT id, REPEAT('x', 200000) FROM app.t")
+	a := d.r.auditor
+	a.AuditDir = t.TempDir()
+	if err := unix.Mount("tmpfs", a.AuditDir, "tmpfs", 0, "size=65m"); err != nil {
+		testsuite.SkipMissing(t, testsuite.Capabilities, "mounting a file system needs root: %v", err)
+	}
+	defer unix.Unmount(a.AuditDir, unix.MNT_DETACH)
+	must(t, os.Mkdir(filepath.Join(a.AuditDir, ".unfinished-1"), 0o700)) // from a killed agent
+	_, err := Open(a.Options)
+	must(t, err)
+
+	status := a.findOrCreateReport(t.Context(), a.latestNodeState).toErrantSummary()
+	if left, _ := os.ReadDir(a.AuditDir); !strings.Contains(status.What, "would leave less than 64 MiB") || len(left) > 0 {
+		t.Fatalf("without space, the status is %+v and the disk has %v", status, left)
+	}
+	must(t, unix.Mount("", a.AuditDir, "", unix.MS_REMOUNT, "size=80m"))
+	must(t, a.findOrCreateReport(t.Context(), a.latestNodeState).err)
 }
 
 // rewindWithSmallDisk reports and rewinds the deletion of three rows. The reports are on their own file

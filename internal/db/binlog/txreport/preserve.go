@@ -12,7 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// reservedDiskBytes is the disk space that a copy of binary logs leaves free, because the store is
+// reservedDiskBytes is the disk space that a report or a copy of binary logs leaves free, because the store is
 // usually on the same disk.
 const reservedDiskBytes = 64 << 20
 
@@ -20,7 +20,7 @@ const reservedDiskBytes = 64 << 20
 func usableDiskBytes(dir string) (int64, error) {
 	var disk unix.Statfs_t
 	if err := unix.Statfs(dir, &disk); err != nil {
-		return 0, fmt.Errorf("check the free disk space for the binary log copy: %w", err)
+		return 0, fmt.Errorf("check the free disk space in %s: %w", dir, err)
 	}
 	return int64(disk.Bavail)*disk.Bsize - reservedDiskBytes, nil
 }

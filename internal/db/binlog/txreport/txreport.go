@@ -95,7 +95,7 @@ func WriteReport(ctx context.Context, j ReportJob, dir string) (Summary, error) 
 	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
 		return Summary{}, fmt.Errorf("write the transaction report to %s: %w", dir, err)
 	}
-	tmp, err := os.MkdirTemp(filepath.Dir(dir), ".unfinished-") // MkdirTemp creates the directory with mode 0700
+	tmp, err := os.MkdirTemp(filepath.Dir(dir), unfinishedPrefix) // MkdirTemp creates the directory with mode 0700
 	if err != nil {
 		return Summary{}, fmt.Errorf("write the transaction report to %s: %w", dir, err)
 	}
@@ -108,6 +108,19 @@ func WriteReport(ctx context.Context, j ReportJob, dir string) (Summary, error) 
 		return Summary{}, fmt.Errorf("write the transaction report to %s: %w", dir, err)
 	}
 	return s, syncDir(filepath.Dir(dir))
+}
+
+// unfinishedPrefix starts the name of a report's directory until the report is complete.
+const unfinishedPrefix = ".unfinished-"
+
+// RemoveUnfinishedReports removes what a killed process has left in the directory of all reports. It
+// must not run concurrently with WriteReport.
+func RemoveUnfinishedReports(dir string) error {
+	names, err := fs.Glob(os.DirFS(dir), unfinishedPrefix+"*")
+	for _, name := range names {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
+	}
+	return err
 }
 
 // writeFiles writes all report files to dir.

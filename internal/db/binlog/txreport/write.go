@@ -30,12 +30,37 @@ type outputFile struct {
 	file *os.File
 }
 
+// uncheckedFileBytes is how much of each file may use the reserved disk space. An election can depend
+// on a small report, such as that of a FLUSH statement.
+const uncheckedFileBytes = 64 << 10
+
+// spaceCheckingWriter refuses a write that would leave less than reservedDiskBytes free. The size of a
+// report is not known in advance.
+type spaceCheckingWriter struct {
+	file    *os.File
+	written int64
+}
+
+func (w *spaceCheckingWriter) Write(b []byte) (int, error) {
+	if w.written += int64(len(b)); w.written > uncheckedFileBytes {
+		reportsDir := filepath.Dir(filepath.Dir(w.file.Name()))
+		usable, err := usableDiskBytes(reportsDir)
+		if err != nil {
+			return 0, err
+		}
+		if int64(len(b)) > usable {
+			return 0, fmt.Errorf("the report would leave less than %d MiB free in %s: free up disk space", reservedDiskBytes>>20, reportsDir)
+		}
+	}
+	return w.file.Write(b)
+}
+
 func createOutputFile(dir, name string) (*outputFile, error) {
 	f, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR|os.O_APPEND|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	return &outputFile{Writer: bufio.NewWriterSize(f, 64<<10), file: f}, nil
+	return &outputFile{Writer: bufio.NewWriterSize(&spaceCheckingWriter{file: f}, 64<<10), file: f}, nil
 }
 
 func (f *outputFile) printf(format string, args ...any) { fmt.Fprintf(f, format, args...) }
