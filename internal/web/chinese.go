@@ -104,7 +104,7 @@ var chineseTexts = map[string]string{
 
 	// Failover history and time estimate
 	"Time": "时间", "Primary": "主库", "Write outage": "写入中断", "No failover or switchover is recorded.": "还没有切换记录。",
-	"Outages without a change of the primary": "未更换主库的中断",
+	"Outages without a change of the primary": "未更换主库的中断", "Rewinds and reclones": "Rewind 和 reclone", "Automatic": "自动", "Node": "节点",
 
 	"Not recorded": "没有记录", "Previous one of this type": "上一次同类切换", "Timeline": "时间线", "Open as an image": "以图片打开",
 	"The previous one, for comparison": "与上一次比较", "As text": "文本形式", "Cluster phase: %s": "集群阶段：%s",

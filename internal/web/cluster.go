@@ -212,6 +212,15 @@ func (c *clusterView) Interruptions() (all []timeline.Interruption) {
 	return all
 }
 
+// Rejoins returns the rewinds and reclones, newest first. Like History, it is not redacted.
+func (c *clusterView) Rejoins() (all []timeline.Rejoin) {
+	for _, s := range c.snapshot.History {
+		all = append(all, s.Rejoins...)
+	}
+	slices.Reverse(all)
+	return all
+}
+
 // IsInProgress reports whether an unfinished entry of the history can still finish.
 func (c *clusterView) IsInProgress(epoch cluster.Epoch) bool {
 	return !slices.ContainsFunc(c.snapshot.History, func(s timeline.Switch) bool { return s.Epoch > epoch })

@@ -106,6 +106,20 @@ func TestHistory_ShowsNoOutageUntilTheFailoverHasEnded(t *testing.T) {
 	}
 }
 
+func TestHistory_ListsRejoins(t *testing.T) {
+	s := apitest.HealthyCluster()
+	s.History = []timeline.Switch{{Epoch: 8, Kind: timeline.KindFailover, Rejoins: []timeline.Rejoin{
+		{Node: "db1", Method: cluster.RejoinRewind, Outcome: timeline.OutcomeFailed, Detail: "app.orders differs"},
+		{Node: "db1", Method: cluster.RejoinReclone, Donor: "db3", RequestedBy: "alice", Outcome: timeline.OutcomeOK},
+		{Node: "db3", Method: cluster.RejoinRewind}}}}
+	_, at, tokens := startWithTokens(t, s)
+	wantInOrder(t, mustGet(t, at+"/switches", tokens[auth.Viewer]), "Rewinds and reclones", "Not finished",
+		"db3 →", "reclone", "alice", "Done", "rewind", "Automatic", "Failed", "app.orders differs")
+	if page := mustGet(t, at+"/switches", ""); strings.Contains(page, "alice") || strings.Contains(page, "app.orders") {
+		t.Error("the page shows free text without a login")
+	}
+}
+
 func TestSwitchPage_ShowsDataLossBesideOutage(t *testing.T) {
 	c, at, tokens := startWithTokens(t, apitest.HealthyCluster())
 	electing := cluster.Record{Epoch: 8, Phase: cluster.PhaseElecting, Previous: "db1", Reason: cluster.LeaseExpired}
