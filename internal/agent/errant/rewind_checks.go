@@ -38,7 +38,7 @@ func (r *rewinder) checkUndoPlan(ctx context.Context, in rewindState, plan txrep
 		return refuseUndof("binary log %s no longer has the first transaction", reported.File)
 	case !r.isLogUnchanged(in, logged):
 		return refuseChangedLog(in, logged)
-	case len(plan.Rows) > 0 && txreport.HasOwnTaggedGTIDs(in.Errant, o.Server.UUID): // an earlier version wrote the report
+	case txreport.HasOwnTaggedGTIDs(in.Errant, o.Server.UUID): // an earlier version wrote the report
 		return refuseUndof(txreport.TaggedGTIDsBlocker)
 	}
 	if err := r.checkLostNodes(in.Errant.FilterByServerUUID(o.Server.UUID)); err != nil || len(plan.Rows) == 0 {

@@ -50,6 +50,7 @@ var mysqlRewindCases = []mysqlRewindCase{
 	{name: "compressed transactions", since: "8.0.20", lost: "SET binlog_transaction_compression = ON; " + mixedChanges},
 	{name: "logged original statements", lost: "SET binlog_rows_query_log_events = ON; " + mixedChanges},
 	{name: "tagged GTIDs", since: "8.3", lost: "DELETE FROM t WHERE id = 1; SET gtid_next = 'AUTOMATIC:replica_fix'; " + mixedChanges, refused: "tagged GTIDs"},
+	{name: "tagged GTID without a change", since: "8.3", lost: "SET gtid_next = 'AUTOMATIC:replica_fix'; FLUSH PRIVILEGES", refused: "tagged GTIDs", changesNoData: true},
 	{name: "another server's tagged GTID", since: "8.3", lost: "DELETE FROM t WHERE id = 1; SET gtid_next = '11111111-1111-1111-1111-111111111111:replica_fix:1'; DELETE FROM t"},
 	{name: "savepoint", lost: "BEGIN; DELETE FROM t WHERE id = 1; SAVEPOINT s; DELETE FROM t; ROLLBACK TO s; COMMIT"},
 	{name: "partitions", tables: "ALTER TABLE t PARTITION BY HASH (id) PARTITIONS 3", lost: mixedChanges},

@@ -161,7 +161,7 @@ func (j ReportJob) writeFiles(ctx context.Context, dir string) (Summary, error) 
 	}
 	if j.Flavor == flavor.MySQL {
 		c.summary.UndoInfo.Fingerprint = c.summary.UndoInfo.ReadFingerprint(files)
-		if !c.summary.ChangesNoData() && HasOwnTaggedGTIDs(j.ErrantGTIDs, j.ServerUUID) {
+		if HasOwnTaggedGTIDs(j.ErrantGTIDs, j.ServerUUID) {
 			c.summary.setCannotUndoReason(TaggedGTIDsBlocker)
 		}
 		if c.summary.ChangesNoData() {
