@@ -36,6 +36,9 @@ type Config struct {
 	// ReportedGTIDs is optional. It returns GTIDs that the server may no longer have, and beyond which
 	// SkipSequenceNumbers must continue.
 	ReportedGTIDs func() gtid.Set
+	// PausedSchedulerFile is optional. The file exists while the driver has stopped the event scheduler, so
+	// that the next agent can start the scheduler again.
+	PausedSchedulerFile string
 	// OnServerIDChange is optional. The driver calls it after changing the server_id. The change
 	// prevents the server from skipping the given transactions as its own.
 	OnServerIDChange func(id uint32, transactions gtid.Set)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -101,7 +102,8 @@ func (h *Host) initDatabaseServer() error {
 			_, facts := h.executor.ClusterState()
 			return cluster.OtherServerUUIDs(c.Node, facts)
 		},
-		ReportedGTIDs: func() gtid.Set { return h.ErrantData.ReportedGTIDs() },
+		ReportedGTIDs:       func() gtid.Set { return h.ErrantData.ReportedGTIDs() },
+		PausedSchedulerFile: filepath.Join(c.StateDir(), "event-scheduler-paused"),
 		OnServerIDChange: func(id uint32, transactions gtid.Set) {
 			h.opts.Log.Warn("the server may lack its own transactions; changed its server_id temporarily, so that it does not skip them",
 				"server_id", id, "transactions", transactions.String())

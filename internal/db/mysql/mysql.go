@@ -33,6 +33,8 @@ type Server struct {
 	// Observe to wait, so Observe reports read_only instead. superReadOnlyMu guards the field.
 	isUndoing bool
 
+	isSchedulerPaused atomic.Bool // see session.pauseScheduler
+
 	serverIDChange atomic.Pointer[serverIDChange] // nil if the driver has not changed the server_id
 
 	foreignKeys foreignKeyLoader

@@ -97,6 +97,7 @@ func (s *Server) trustSuperReadOnlyAgainWithin(d time.Duration) {
 // 5.7 it keeps running.
 func (s *session) EnableScheduledEvents(ctx context.Context) (enabled, unknown []string, err error) {
 	enabled, unknown, err = s.Session.EnableScheduledEvents(ctx)
+	err = errors.Join(err, s.resumeScheduler(ctx))
 	if err != nil || !flavor.IsMySQL80Before8026(s.Conn.Version) {
 		return enabled, unknown, err
 	}
@@ -118,14 +119,17 @@ func (s *session) DisableScheduledEvents(ctx context.Context) (disabled []string
 		return nil, err
 	}
 	if super {
-		n, err := s.countEnabledEvents(ctx)
-		if err != nil || n == 0 {
+		if n, err := s.countEnabledEvents(ctx); err != nil || n == 0 {
 			return nil, err
 		}
+		if err := s.pauseScheduler(ctx); err != nil {
+			return nil, err
+		}
+		defer func() { err = errors.Join(err, s.resumeScheduler(ctx)) }()
 		s.server.superReadOnlyMu.Lock()
 		defer s.server.superReadOnlyMu.Unlock()
 		if err := s.RunStep(ctx, "turn super_read_only off temporarily",
-			func() error { return s.Exec(ctx, "SET GLOBAL super_read_only = OFF") }); err != nil {
+			func() error { return s.liftSuperReadOnly(ctx) }); err != nil {
 			return nil, err
 		}
 		defer func() { err = errors.Join(err, s.SetReadOnly(ctx, true, time.Second)) }()

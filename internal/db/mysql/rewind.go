@@ -42,7 +42,7 @@ func (s *session) UndoTransactions(ctx context.Context, events func(func(string)
 		if err := s.checkStatementSizes(ctx, events); err != nil {
 			return err
 		}
-		if err := s.Exec(ctx, "SET GLOBAL super_read_only = OFF"); err != nil {
+		if err := s.liftSuperReadOnly(ctx); err != nil {
 			return err
 		}
 		// After a format description, the server expects a GTID for the next transaction.
