@@ -31,6 +31,7 @@ type replayWriter struct {
 type replayedTransaction struct {
 	checks            int
 	tables            []*namedTable
+	cascadeSources    []cascadeSource
 	formatDescription []byte
 	refusal           string   // why the transaction cannot be replayed
 	risks             []string // the effects that no check covers, which the operator must accept
@@ -101,6 +102,7 @@ func (w *replayWriter) addRow(t *transaction, tbl *namedTable, r rowChange) {
 		w.addRisk("the row images of " + name + " are not full (binlog_row_image), so newer values can be overwritten")
 	}
 	w.addRisk(tbl.describeUnloggedCascade(r))
+	w.current.addCascadeSources(tbl, r)
 	if !slices.ContainsFunc(w.current.tables, func(o *namedTable) bool { return o.database == tbl.database && o.name == tbl.name }) {
 		w.current.tables = append(w.current.tables, tbl)
 	}
@@ -203,6 +205,9 @@ func (w *replayWriter) writePreconditions(t *transaction, current replayedTransa
 	}
 	for _, tbl := range current.tables {
 		checks = append(checks, tbl.definitionChecks()...)
+	}
+	for _, source := range current.cascadeSources {
+		checks = append(checks, source.check())
 	}
 	f.printf("ROLLBACK;\nSET SESSION TRANSACTION READ ONLY;\nSET autocommit = 0, @baton_passed = IF(@baton_passed = 0, 1, NULL);\n")
 	if current.formatDescription != nil {

@@ -96,6 +96,8 @@ func testReplayCases(t *testing.T, p serverPair) {
 		debit    = "BEGIN; UPDATE a SET cents = 400 WHERE id = 1; "
 		transfer = debit + "UPDATE a SET cents = 600 WHERE id = 2; COMMIT; "
 		insert   = debit + "INSERT INTO b VALUES ('x'); COMMIT"
+		child    = "ALTER TABLE a ADD KEY (cents); CREATE TABLE b (p INT); INSERT INTO b VALUES (2); "
+		addKey   = "ALTER TABLE b ADD FOREIGN KEY (p) REFERENCES a (id) "
 	)
 	for name, tt := range map[string]struct{ only, tables, lost, later, refused string }{
 		"savepoint":                    {lost: debit + "SAVEPOINT s; DELETE FROM a; COMMIT"},
@@ -118,6 +120,9 @@ func testReplayCases(t *testing.T, p serverPair) {
 		"replica":                    {lost: transfer, later: "SET GLOBAL read_only = 1", refused: "on the primary"},
 		"cascade": {tables: "CREATE TABLE parent (id INT PRIMARY KEY); INSERT INTO parent VALUES (1); CREATE TABLE child (p INT, FOREIGN KEY (p) REFERENCES parent (id) ON DELETE CASCADE)",
 			lost: "DELETE FROM parent", later: "INSERT INTO child VALUES (1)", refused: "cascading"},
+		"new ON DELETE action":  {tables: child, lost: debit + "DELETE FROM a; COMMIT", later: addKey + "ON DELETE CASCADE", refused: "new cascading"},
+		"new ON UPDATE action":  {tables: child, lost: "UPDATE a SET id = id + 5", later: addKey + "ON UPDATE SET NULL", refused: "new cascading"},
+		"new unaffected action": {tables: child, lost: transfer, later: addKey + "ON DELETE CASCADE ON UPDATE CASCADE"},
 		"deleted parent": {tables: "CREATE TABLE b (p INT, FOREIGN KEY (p) REFERENCES a (id))", lost: debit + "INSERT INTO b VALUES (2); COMMIT",
 			later: "DELETE FROM a WHERE id = 2", refused: "foreign key"},
 		"partial JSON": {only: flavor.MySQL, tables: "CREATE TABLE b (j JSON); INSERT INTO b VALUES (JSON_ARRAY(1, REPEAT('x', 99)))",
@@ -138,6 +143,11 @@ func testReplayCases(t *testing.T, p serverPair) {
 			p.checkReplayIsRefused(t, script, tt.refused)
 		})
 	}
+
+	t.Run("accepted cascade", func(t *testing.T) {
+		_, script := p.diverge(t, accounts+child+addKey+"ON DELETE CASCADE ON UPDATE CASCADE; RENAME TABLE a TO owner", "UPDATE owner SET id = id + 5; DELETE FROM owner")
+		p.checkReplayIsExact(t, acceptRisks(script))
+	})
 
 	_, script := p.diverge(t, accounts, transfer)
 	t.Run("interrupted", func(t *testing.T) {

@@ -168,6 +168,9 @@ func (s *testServer) describeTable(ctx context.Context, database, table string) 
 	if table == "parent" {
 		t.CascadingKeys = []CascadingForeignKey{{Table: "app.child", OnDelete: "CASCADE"}}
 	}
+	if table == "owner" {
+		t.CascadingKeys = []CascadingForeignKey{{Table: "app.b", Columns: []string{"id"}, OnDelete: "CASCADE", OnUpdate: "CASCADE"}}
+	}
 	return t, rows.Err()
 }
 
