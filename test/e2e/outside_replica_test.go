@@ -94,4 +94,40 @@ func TestRewind_ReusesNoGTIDOnMariaDB(t *testing.T) {
 		}
 		return err
 	})
+
+	// A reclone discards transactions in domains that only sessions use.
+	primary, node = node, primary
+	skipUnlessRecloneAvailable(t, flavor.MariaDB)
+	execOn(t, l, node, "SET STATEMENT gtid_domain_id = 7 FOR INSERT INTO app.kept VALUES (7)", "SET STATEMENT gtid_domain_id = 8 FOR INSERT INTO app.kept VALUES (8)")
+	waitForLostReport(t, l, node, 2)
+	mustRunBaton(t, l, primary, "rejoin", node, "--reclone", "--yes")
+	returnHome(t, l, node)
+	waitSteady(t, l)
+	awaitValue(t, l, primary, "SELECT @@gtid_binlog_pos LIKE '%,7-%-1000000000,8-%-1000000000'", "1")
+}
+
+// writeGTIDToDiscard writes a row to app.discarded on a read-only server. After the server's repair, the
+// returned function checks that no new transaction can get that GTID.
+func writeGTIDToDiscard(t *testing.T, l *lab.Lab, node string) (requireNoReuse func()) {
+	const insert, count = "INSERT INTO app.discarded VALUES ()", "SELECT COUNT(*) FROM app.discarded"
+	if l.Flavor == flavor.MySQL {
+		noError(t, execOnReadOnlyServer(t, l, node, insert))
+		executed, err := l.Servers.QueryValue(testContext(t), node, "SELECT @@global.gtid_executed")
+		noError(t, err)
+		return func() {
+			awaitValue(t, l, node, count, "0")
+			for _, n := range l.DataNodes() {
+				awaitValue(t, l, n, fmt.Sprintf("SELECT GTID_SUBSET('%s', @@global.gtid_executed)", executed), "1")
+			}
+		}
+	}
+	const discarded = 20 * gtid.SequenceGap // beyond the cluster's own skips
+	noError(t, execOnReadOnlyServer(t, l, node, fmt.Sprintf("SET STATEMENT gtid_seq_no = %d FOR %s", discarded, insert)))
+	return func() {
+		awaitValue(t, l, node, count, "0")
+		primary := currentPrimary(t, l)
+		returnHome(t, l, node)
+		awaitValue(t, l, node, fmt.Sprintf("SELECT SUBSTRING_INDEX(@@gtid_binlog_pos, '-', -1) > %d", discarded), "1")
+		returnHome(t, l, primary)
+	}
 }

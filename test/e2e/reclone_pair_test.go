@@ -53,8 +53,16 @@ func (c recloneCase) testEventsDoNotRunOnCopy(t *testing.T) {
 	awaitValue(t, l, c.node, hasRunHere, "0")
 
 	awaitValue(t, l, c.node, "SELECT COUNT(*) FROM baton.events", "1")
+	var sequence string
+	if l.Flavor == flavor.MariaDB {
+		sequence, err = l.Servers.QueryValue(testContext(t), c.node, "SELECT SUBSTRING_INDEX(@@gtid_binlog_pos, '-', -1)")
+		noError(t, err)
+	}
 	retryBatonUntilSuccess(t, l, c.node, "switchover", "--to", c.node)
 	awaitValue(t, l, c.node, hasRunHere, "1")
+	if l.Flavor == flavor.MariaDB { // no report shows which GTIDs the old data had
+		awaitValue(t, l, c.node, "SELECT SUBSTRING_INDEX(@@gtid_binlog_pos, '-', -1) - "+sequence+" >= 1e9", "1")
+	}
 	execOn(t, l, c.node, "DROP EVENT app.tick")
 }
 

@@ -273,6 +273,10 @@ func (h twoHosts) recoverAfter(t *testing.T, fault string) {
 	command := []string{"recover", "--lost", h.home, "--confirm", h.home}
 	returnHome(t, l, h.home)
 	waitSteady(t, l)
+	requireNoGTIDReuse := func() {}
+	if l.Options.Service == nil {
+		execOn(t, l, h.home, "CREATE TABLE IF NOT EXISTS app.discarded (id INT AUTO_INCREMENT PRIMARY KEY)")
+	}
 	requireBatonFails(t, l, h.other, 3, "the agent of "+h.home+" still answers", command...)
 	mustInjectFault(t, l, fault, h.home)
 	mustInjectFault(t, l, "partition-nodes", h.other)
@@ -291,6 +295,9 @@ func (h twoHosts) recoverAfter(t *testing.T, fault string) {
 	h.requireServed()
 	if l.Options.Service == nil {
 		waitForCondition(t, "the lost host is read-only", func(ctx context.Context) error { return checkNodesReadOnly(ctx, l, h.home) })
+		if fault == "power" { // otherwise, commits may still wait for an acknowledgement
+			requireNoGTIDReuse = writeGTIDToDiscard(t, l, h.home)
+		}
 	}
 	healSiteFault(t, l, "partition-nodes", h.other)
 	waitUntilSuperseded(t, l, h.home)
@@ -300,4 +307,5 @@ func (h twoHosts) recoverAfter(t *testing.T, fault string) {
 	}
 	mustRunBaton(t, l, h.other, readmit...)
 	h.waitForWitnessAtHome(t)
+	requireNoGTIDReuse()
 }

@@ -57,3 +57,18 @@ func (s Set) SkipSequence(domain uint32, next uint64) uint64 {
 	}
 	return max(next, next+((highest-next)/SequenceGap+1)*SequenceGap) // max ignores an overflow
 }
+
+// HasShortBinlogHistory reports whether a MariaDB server's executed set has a wildcard range, and no
+// domain has advanced by n numbers since. That range ends where the server's binary logs begin.
+func (s Set) HasShortBinlogHistory(n uint64) bool {
+	isShort := false
+	for _, e := range s.entries {
+		if e.from.matchesAnyServer() {
+			if s.highestSequence(e.from.domain)-e.ranges[len(e.ranges)-1].last >= n {
+				return false
+			}
+			isShort = true
+		}
+	}
+	return isShort
+}

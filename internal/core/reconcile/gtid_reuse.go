@@ -5,11 +5,16 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
+// maxWaitingCommits is MariaDB's highest max_connections. A primary cannot be further ahead of its
+// acknowledging replica. After a failover without acknowledgements, the next primary skips numbers.
+const maxWaitingCommits = 100_000
+
 // couldReuseSequenceNumbers reports whether a MariaDB server's next transactions could get the GTIDs of
-// those that a rewind, a reclone or a crash recovery has discarded.
+// those that a rewind, a reclone or a crash recovery has discarded. A lost disk or a restored backup leaves
+// no report, but the binary logs then begin recently.
 func couldReuseSequenceNumbers(in Input) bool {
 	srv := in.LocalFact.Server
-	return in.Host.ReportedGTIDs.FilterByServerID(srv.ID).HasSequenceBeyond(srv.Executed)
+	return in.Host.ReportedGTIDs.FilterByServerID(srv.ID).HasSequenceBeyond(srv.Executed) || srv.Executed.HasShortBinlogHistory(maxWaitingCommits)
 }
 
 // FindReusableGTIDs returns the GTIDs of discarded transactions that this MySQL replica would assign

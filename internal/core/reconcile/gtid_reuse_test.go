@@ -44,3 +44,12 @@ func TestCouldReuseSequenceNumbers_OnlyWhileOwnReportedGTIDsAreAhead(t *testing.
 		}
 	}
 }
+
+func TestCouldReuseSequenceNumbers_WhileBinlogHistoryIsShort(t *testing.T) {
+	for executed, want := range map[string]bool{"0-1-60": false, "0-*-50,0-1-100049": true, "0-*-50,0-1-100050": false, "0-*-50,1-*-5,1-1-200000": false} {
+		in := replicaInput(editServer(func(s *cluster.ServerFact) { s.Executed = mustParseGTID(executed) }))
+		if got := couldReuseSequenceNumbers(in); got != want {
+			t.Errorf("%s: got %t", executed, got)
+		}
+	}
+}

@@ -146,4 +146,19 @@ func testSkipSequenceNumbers(t *testing.T, d Driver) {
 		t.Errorf("want replication error 1236; got %s", describeObservation(o))
 	}
 	db2.waitForRow(400)
+
+	// Without any acknowledgement, it skips in the domains of its own sessions, but not in another server's.
+	for domain, serverID := range map[int]int{5: 1, 6: 1, 7: 1, 8: 99} {
+		db1.Exec(t, fmt.Sprintf("SET STATEMENT gtid_domain_id = %d, server_id = %d FOR INSERT INTO app.t VALUES (50%[1]d)", domain, serverID))
+	}
+	db1.runStep(func(ctx context.Context, s db.Session) error {
+		if err := errors.Join(s.SetReadOnly(ctx, true, time.Second), s.SetSourceSemiSync(ctx, true, 1)); err != nil {
+			return err
+		}
+		_, err := s.SkipSequenceNumbers(ctx, epoch+1, "db1")
+		return errors.Join(err, s.SetReadOnly(ctx, false, 0))
+	})
+	db1.waitForAckWaiters(1)
+	release()
+	db1.WaitForValue(t, "5-1-1000000001,6-1-1000000001,7-1-1000000001,8-99-1", "SELECT SUBSTRING_INDEX(@@gtid_binlog_pos, ',', -4)")
 }

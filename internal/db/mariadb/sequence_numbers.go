@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -32,43 +34,86 @@ import (
 func (s *session) SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch,
 	node cluster.NodeName) (epochMarkerRefusal string, err error) {
 	err = s.RunStep(ctx, "skip GTID sequence numbers", func() error {
-		got, err := s.Conn.Query(ctx, "SELECT @@global.gtid_domain_id AS domain, @@global.gtid_binlog_state AS state, @@global.gtid_slave_pos AS pos, @@global.rpl_semi_sync_master_enabled AS waits, @@global.read_only AS read_only")
+		got, err := s.Conn.Query(ctx, "SELECT @@global.gtid_domain_id AS domain, @@global.server_id AS id, @@global.gtid_binlog_state AS state, @@global.gtid_slave_pos AS pos, @@global.rpl_semi_sync_master_enabled AS waits, @@global.read_only AS read_only")
 		if err != nil {
 			return err
 		}
 		if !sqlbase.IsReadOnly(got[0]["read_only"]) {
 			return sqlbase.RefusalError("the server is already writable and may have reused sequence numbers")
 		}
-		domain := sqlbase.ParseNumber(got[0]["domain"])
-		to := gtidSkipTransaction{domainGTID{domain, 0, newestGTIDByDomain(got[0]["state"], got[0]["pos"])[domain].seq + gtid.SequenceGap}, epoch, node}
-		if reported := s.server.ReportedGTIDs; reported != nil {
-			to.target.seq = reported().SkipSequence(uint32(domain), to.target.seq)
+		var reported gtid.Set
+		if s.server.ReportedGTIDs != nil {
+			reported = s.server.ReportedGTIDs()
 		}
+		targets := planSkips(sqlbase.ParseNumber(got[0]["domain"]), sqlbase.ParseNumber(got[0]["id"]), newestGTIDByDomain(got[0]["state"], got[0]["pos"]), reported)
+		to := gtidSkipTransaction{targets[0], epoch, node}
 		if sqlbase.IsOn(got[0]["waits"]) {
-			epochMarkerRefusal, err = s.skipGTIDsWithoutAckWait(ctx, to)
+			epochMarkerRefusal, err = s.skipGTIDsWithoutAckWait(ctx, to, nil)
+		} else {
+			epochMarkerRefusal, err = s.skipGTIDs(ctx, to)
+		}
+		if err != nil {
 			return err
 		}
-		if err := to.commit(ctx, s.Conn, func(reason string) { epochMarkerRefusal = reason }); err != nil {
-			return err
-		}
-		if reached, err := s.binlogHasReachedSequence(ctx, to.target); err != nil || reached {
-			return err
-		}
-		return sqlbase.RefusalError(fmt.Sprintf("the binary log did not reach sequence number %d", to.target.seq))
+		return s.skipInOtherDomains(ctx, targets[1:])
 	})
 	return epochMarkerRefusal, err
+}
+
+// planSkips returns the next GTID of the server's own domain, followed by those of the other domains in
+// which the server has written last. Any further domain may belong to an external source, whose
+// transactions gtid_strict_mode would refuse after a skip.
+func planSkips(ownDomain, serverID uint64, newest map[uint64]domainGTID, reported gtid.Set) (targets []domainGTID) {
+	written := newestGTIDByDomain(reported.FilterByServerID(uint32(serverID)).String())
+	for domain, g := range newest {
+		if g.seq >= written[domain].seq {
+			written[domain] = g
+		}
+	}
+	maps.DeleteFunc(written, func(domain uint64, g domainGTID) bool { return domain == ownDomain || g.server != serverID })
+	for _, domain := range append([]uint64{ownDomain}, slices.Sorted(maps.Keys(written))...) {
+		targets = append(targets, domainGTID{domain, 0, reported.SkipSequence(uint32(domain), newest[domain].seq+gtid.SequenceGap)})
+	}
+	return targets
+}
+
+// skipGTIDs commits the transaction on a server whose commits do not wait for acknowledgements.
+func (s *session) skipGTIDs(ctx context.Context, to gtidSkipTransaction) (markerRefusal string, err error) {
+	if err := to.commit(ctx, s.Conn, func(reason string) { markerRefusal = reason }); err != nil {
+		return markerRefusal, err
+	}
+	if reached, err := s.binlogHasReachedSequence(ctx, to.target); err != nil || reached {
+		return markerRefusal, err
+	}
+	return markerRefusal, sqlbase.RefusalError(fmt.Sprintf("the binary log did not reach sequence number %d", to.target.seq))
+}
+
+// otherDomainWait limits the wait for a skip that is queued behind unacknowledged commits. The
+// promotion must not depend on a replica, and the skip stays in the server's queue.
+const otherDomainWait = 250 * time.Millisecond
+
+func (s *session) skipInOtherDomains(ctx context.Context, targets []domainGTID) error {
+	for _, target := range targets {
+		if _, err := s.skipGTIDsWithoutAckWait(ctx, gtidSkipTransaction{target: target}, time.After(otherDomainWait)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // gtidSkipTransaction describes a transaction that skips GTID sequence numbers.
 type gtidSkipTransaction struct {
 	target domainGTID
-	epoch  cluster.Epoch // the epoch to write in the epoch marker
+	epoch  cluster.Epoch // the epoch to write in the epoch marker; 0 for no marker
 	node   cluster.NodeName
 }
 
 // commit commits the transaction. If the server refuses the epoch marker, it calls onMarkerRefused
 // and commits a transaction without the marker.
 func (to gtidSkipTransaction) commit(ctx context.Context, l *sqlbase.Connection, onMarkerRefused func(reason string)) error {
+	if to.epoch == 0 {
+		return to.commitWithoutMarker(ctx, l)
+	}
 	// Do not wait for the row lock. The only possible holder is an earlier write of the same epoch
 	// marker that is still waiting for its semi-sync acknowledgement.
 	marker := fmt.Sprintf("SET STATEMENT gtid_domain_id = %d, gtid_seq_no = %d, innodb_lock_wait_timeout = 0 FOR ",
@@ -78,8 +123,15 @@ func (to gtidSkipTransaction) commit(ctx context.Context, l *sqlbase.Connection,
 		return err
 	}
 	onMarkerRefused(err.Error())
-	if err := l.Exec(ctx, fmt.Sprintf("SET SESSION gtid_domain_id = %d, gtid_seq_no = %d",
-		to.target.domain, to.target.seq)); err != nil {
+	return to.commitWithoutMarker(ctx, l)
+}
+
+func (to gtidSkipTransaction) commitWithoutMarker(ctx context.Context, l *sqlbase.Connection) error {
+	// The server checks the number against the domain that the session had before the statement.
+	if err := l.Exec(ctx, fmt.Sprintf("SET SESSION gtid_domain_id = %d", to.target.domain)); err != nil {
+		return err
+	}
+	if err := l.Exec(ctx, fmt.Sprintf("SET SESSION gtid_seq_no = %d", to.target.seq)); err != nil {
 		return err
 	}
 	return l.Exec(ctx, "FLUSH HOSTS")
@@ -104,8 +156,8 @@ func (s *session) binlogHasReachedSequence(ctx context.Context, next domainGTID)
 // skipGTIDsWithoutAckWait commits the transaction on a separate connection. It is for servers with
 // semi-sync enabled, because the caller cannot wait for the acknowledgement. It returns as soon as
 // the transaction is in the binary log, where it gets its sequence number. The commit keeps waiting
-// inside the server, as a client's commit would.
-func (s *session) skipGTIDsWithoutAckWait(ctx context.Context, transaction gtidSkipTransaction) (markerRefusal string, err error) {
+// inside the server, as a client's commit would. It also returns without an error when stopWaiting fires.
+func (s *session) skipGTIDsWithoutAckWait(ctx context.Context, transaction gtidSkipTransaction, stopWaiting <-chan time.Time) (markerRefusal string, err error) {
 	l, err := s.server.DialWithAgentAccount(ctx)
 	if err != nil {
 		return "", err
@@ -133,6 +185,8 @@ func (s *session) skipGTIDsWithoutAckWait(ctx context.Context, transaction gtidS
 			}
 			hasCommitted = true
 		case <-poll.C:
+		case <-stopWaiting:
+			return "", nil
 		case <-ctx.Done():
 			return "", context.Cause(ctx)
 		}
