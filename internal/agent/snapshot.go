@@ -130,7 +130,7 @@ func (l *mainLoop) previewSwitchover(w decide.World, now cluster.Instant) *api.S
 	}
 	preview := &api.SwitchPreview{Switchover: l.planSwitchover(w, false, now)}
 	mayNeedForce := preview.Switchover.Refused != "" || slices.ContainsFunc(preview.Switchover.Rejected, func(r api.RejectedCandidate) bool {
-		return r.Reason == cluster.DataDiffers || r.Reason == cluster.DataUnverified || r.Reason == cluster.ReplicationFilter
+		return r.Reason.IsAboutDifferentData()
 	})
 	if mayNeedForce && l.node.Cache.Record.Phase == cluster.PhaseSteady && !l.node.Settings.Service {
 		preview.ForcedSwitchover = new(l.planSwitchover(w, true, now))

@@ -13,6 +13,12 @@ func (f Fact) DescribeDataDifference() string {
 	return ""
 }
 
+// IsAboutDifferentData reports whether r rejects a candidate because its data may differ from the
+// primary's. A forced switchover accepts such a candidate.
+func (r Reason) IsAboutDifferentData() bool {
+	return r == DataDiffers || r == DataUnverified || r == ReplicationFilter
+}
+
 // VerificationOutcome is the result of a comparison of a replica's data with the primary's.
 type VerificationOutcome string
 

@@ -47,6 +47,9 @@ func describeRejectedRequestedNode(requested cluster.NodeName, choice candidate.
 // the given reason.
 func rejectionRemedy(why cluster.Reason, n cluster.NodeName) *cluster.Message {
 	other := cluster.NewMessage("remedy-other-node", "name another node, or omit --to")
+	if why.IsAboutDifferentData() {
+		return cluster.NewMessage("remedy-data-differs", "Repair it first (docs/verify.md), accept its data with `baton switchover --to %s --force`, or %s", n, other)
+	}
 	switch why {
 	case cluster.RejectedOnHold:
 		return cluster.NewMessage("remedy-held", "Find the cause with `baton status`, rejoin it (`baton rejoin %s` lists the methods), or %s", n, other)
@@ -54,8 +57,6 @@ func rejectionRemedy(why cluster.Reason, n cluster.NodeName) *cluster.Message {
 		return cluster.NewMessage("remedy-diverged", "Rejoin it first (`baton lost` on that node shows its errant transactions, `baton rejoin %s` lists the methods), or %s", n, other)
 	case cluster.RejectedMaintenance:
 		return cluster.NewMessage("remedy-maintenance", "End its maintenance first (baton maintenance %s off), or %s", n, other)
-	case cluster.DataDiffers, cluster.DataUnverified, cluster.ReplicationFilter:
-		return cluster.NewMessage("remedy-data-differs", "Repair it first (docs/verify.md), accept its data with `baton switchover --to %s --force`, or %s", n, other)
 	case cluster.RejectedServerDown:
 		return cluster.NewMessage("remedy-start", "Start it first, or %s", other)
 	}

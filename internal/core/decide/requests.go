@@ -212,7 +212,7 @@ func refuseForLackOfCandidate(w World, q cluster.Request, choice candidate.Choic
 	if q.To != "" {
 		why, candidates = describeRejectedRequestedNode(q.To, choice), []cluster.NodeName{q.To}
 	} else if slices.ContainsFunc(choice.Rejected, func(r candidate.Rejection) bool {
-		return r.Reason == cluster.DataDiffers || r.Reason == cluster.DataUnverified || r.Reason == cluster.ReplicationFilter
+		return r.Reason.IsAboutDifferentData()
 	}) {
 		why = cluster.NewMessage("force-uses-different-data", "%s. With --force, clients would use such data", why)
 	}
