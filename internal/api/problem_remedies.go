@@ -74,7 +74,7 @@ var manualRemedies = map[cluster.Reason]string{
 	cluster.PrimaryIsNeverPromote:  "remove never: true, or restore a node that can take over",
 	cluster.ServerFilesDiffer:      "mount the host's directories in the container at the same paths",
 	cluster.ReplicationTLS:         "give every server a certificate that the CA has signed for its address",
-	cluster.GTIDsDisabled:          "enable GTIDs online on all servers (docs/adoption.md)",
+	cluster.GTIDsDisabled:          "enable GTIDs online on all servers (docs/adoption.md); if my.cnf has lost Baton's options, restore them, restart, and reclone the replicas",
 	cluster.ClonedServer:           "give the server its own server_id and server_uuid",
 	cluster.OlderServer:            "upgrade that server",
 	cluster.RejectedNewerServer:    "upgrade the other servers",
