@@ -30,6 +30,7 @@ func TestReclone_PreservesObjectsOfPair(t *testing.T) {
 			if flavorName == flavor.MySQL {
 				c.testWritesWithoutGTIDsAreRemembered(t)
 			}
+			c.testDataConflictIsRemembered(t)
 			c.testOnlyCopyIsHeld(t)
 			if flavorName == flavor.MariaDB {
 				c.testBackoffSurvivesRestart(t)
@@ -117,4 +118,25 @@ func (c recloneCase) testWritesWithoutGTIDsAreRemembered(t *testing.T) {
 	release()
 	retryBatonUntilSuccess(t, l, c.primary, "verify")
 	retryBatonUntilSuccess(t, l, c.primary, "switchover", "--dry-run")
+}
+
+// testDataConflictIsRemembered also has a table that the automatic comparison does not finish.
+func (c recloneCase) testDataConflictIsRemembered(t *testing.T) {
+	l := c.l
+	execOn(t, l, c.primary, "CREATE TABLE app.conflict (id INT PRIMARY KEY)")
+	awaitValue(t, l, c.node, "SELECT COUNT(*) FROM app.conflict", "0")
+	release, err := holdSessionLock(testContext(t), l, c.primary, "LOCK TABLES app.ticks WRITE")
+	noError(t, err)
+	defer release()
+	setMaintenance(t, l, c.primary, c.node, "on")
+	noError(t, execOnReadOnlyServer(t, l, c.node, "SET sql_log_bin = 0", "INSERT IGNORE INTO app.conflict VALUES (1)"))
+	execOn(t, l, c.primary, "INSERT INTO app.conflict VALUES (1)")
+	waitForBatonOutput(t, l, c.primary, []string{"status", "-o", "json"}, "error 1062")
+	noError(t, execOnReadOnlyServer(t, l, c.node, "SET sql_log_bin = 0", "DELETE FROM app.conflict"))
+	execOn(t, l, c.node, "START REPLICA")
+	setMaintenance(t, l, c.primary, c.node, "off")
+	waitForBatonOutput(t, l, c.primary, []string{"status"}, "a manual repair omitted")
+	release()
+	retryBatonUntilSuccess(t, l, c.primary, "verify")
+	waitForBatonOutput(t, l, c.primary, []string{"status"}, "no acknowledged write would be lost")
 }

@@ -2,7 +2,6 @@ package verify
 
 import (
 	"cmp"
-	"crypto/rand"
 	"errors"
 	"slices"
 	"time"
@@ -41,27 +40,21 @@ func (v *Verifier) syncWithCluster() *clusterView {
 	}
 	if j := view.rejoin; j.ID != "" && j.ID != s.RejoinID {
 		s.RejoinID = j.ID
+		s.WasFiltered = s.WasFiltered || j.Method == cluster.RejoinAsIs // the operator has set its GTID position
 		requireQuickRun(api.VerificationTrigger(j.Method))
 	}
 	if id := view.recloneID; id != "" && id != s.RecloneID { // all results describe data that was replaced
-		s.RecloneID, s.Unresolved, s.Summary, s.WasFiltered = id, nil, cluster.DataVerification{}, false
+		s.RecloneID, s.Unresolved, s.Summary, s.WasFiltered = id, nil, cluster.DataVerification{}, view.donor.WasFiltered
 		clear(s.Runs)
-		s.setBaseline(view.donorBaseline)
+		s.setBaseline(view.donor.Baseline)
 		requireQuickRun(api.VerificationTrigger(cluster.RejoinReclone))
 	}
-	// The GTID sets become equal when the operator removes a filter or skips a transaction, but the rows may not.
-	switch mayOmitChanges := view.isFiltered || view.isApplierBroken; {
-	case mayOmitChanges && !s.MayOmitChanges, view.isFiltered && !s.WasFiltered:
-		s.MayOmitChanges, s.WasFiltered, isChanged = true, s.WasFiltered || view.isFiltered, true
-	case !mayOmitChanges && s.MayOmitChanges && view.allowsAutomatic && v.active == nil:
+	isChanged = s.recordOmissions(view) || isChanged
+	if s.MayOmitChanges && !view.mayOmitChanges() && view.allowsAutomatic && v.active == nil {
 		s.MayOmitChanges = false
 		requireQuickRun(cmp.Or(s.Pending, api.TriggerRepair))
 	}
-	switch {
-	case view.servesWithoutGTIDs != s.ServesWithoutGTIDs: // also at the end, so that only a later comparison counts
-		s.ServesWithoutGTIDs, isChanged = view.servesWithoutGTIDs, true
-		s.setBaseline(rand.Text())
-	case view.allowsAutomatic && v.active == nil && view.baseline != s.Baseline && view.baseline != s.RequestedBaseline:
+	if view.allowsAutomatic && v.active == nil && view.baseline != s.Baseline && view.baseline != s.RequestedBaseline {
 		s.RequestedBaseline = view.baseline
 		requireQuickRun(cmp.Or(s.Pending, api.TriggerRepair))
 	}

@@ -53,3 +53,26 @@ func TestBaseline_IsAdoptedOnlyByCompleteComparisonOrReclone(t *testing.T) {
 		f.requireBaselineAfterRestart("a")
 	})
 }
+
+func TestBaseline_ChangesAfterIncompleteBinaryLog(t *testing.T) {
+	for name, damage := range map[string]func(*cluster.ServerFact){
+		"filter":        func(s *cluster.ServerFact) { s.Filters = []string{"binlog_ignore_db = app"} },
+		"no binary log": func(s *cluster.ServerFact) { s.BinLog = false },
+	} {
+		withFixture(t, config.Verify{}, func(f *fixture) {
+			f.record.Primary = "db2"
+			healthy := f.own.Server
+			for _, f.own.Server = range []cluster.ServerFact{{State: cluster.ServerUp, LoginError: "denied"}, healthy} {
+				f.requireBaselineAfterRestart("")
+			}
+			damage(&f.own.Server)
+			f.restart()
+			during := f.published.Load().summary.Baseline
+			f.own.Server = healthy
+			f.restart()
+			if now := f.published.Load().summary.Baseline; now == "" || now == during {
+				f.Errorf("%s: the baseline went from %q to %q", name, during, now)
+			}
+		})
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
@@ -44,6 +45,9 @@ func (v *Verifier) timestamp() string { return v.opts.Wall().UTC().Format(time.R
 // execute runs a comparison and records its result.
 func (v *Verifier) execute(ctx context.Context, j *job) {
 	defer close(j.done)
+	var watcher sync.WaitGroup
+	watcher.Go(func() { v.watchOmissions(j.ctx) })
+	defer watcher.Wait()
 	defer j.cancel(nil)
 	defer context.AfterFunc(ctx, func() { j.cancel(errAgentStopped) })()
 
@@ -140,7 +144,7 @@ func (v *Verifier) recordEnd(j *job, report compare.Report, err error) {
 	}
 	if v.recordTables(j, report) {
 		v.state.Summary = updateSummary(v.state.Summary, *r)
-		if err == nil && r.Scope.HasAllTables() && !v.state.MayOmitChanges && !slices.ContainsFunc(report.Tables, hasUncomparedRows) {
+		if err == nil && r.Scope.HasAllTables() && !v.state.MayOmitChanges && !slices.ContainsFunc(report.Tables, newEvidence(r.Scope, report).hasUncomparedRows) {
 			v.state.WasFiltered = false // any damage is now a known difference
 			v.state.setBaseline(j.view.baseline)
 		}
@@ -179,6 +183,9 @@ func tableToAPI(t compare.TableResult) api.TableVerification {
 	return result
 }
 
-func hasUncomparedRows(t compare.TableResult) bool {
+func (e evidence) hasUncomparedRows(t compare.TableResult) bool {
+	if t.Outcome == compare.Different && !t.HasDataDifference() { // for example, only an index differs
+		return !e.provesEqual(t.Table)
+	}
 	return t.Outcome == compare.SampleEqual || t.Outcome == compare.NotCompared && t.Reason != compare.UnsupportedEngine
 }

@@ -23,12 +23,7 @@ type state struct {
 	Generation cluster.Generation `json:"generation,omitempty"`
 	RejoinID   string             `json:"rejoin,omitempty"`
 	RecloneID  string             `json:"reclone,omitempty"`
-	// MayOmitChanges is true from the report of a filter or a replication error until its repair.
-	MayOmitChanges bool `json:"may_omit_changes,omitempty"`
-	WasFiltered    bool `json:"was_filtered,omitempty"` // see cluster.DataVerification
-	// Baseline is cluster.DataVerification.Baseline. It changes whenever ServesWithoutGTIDs does.
-	Baseline           string `json:"baseline,omitempty"`
-	ServesWithoutGTIDs bool   `json:"serves_without_gtids,omitempty"`
+	omissions
 	// RequestedBaseline is the latest baseline that needs no further automatic comparison.
 	RequestedBaseline string `json:"requested_baseline,omitempty"`
 	// ScheduleDoneAt is when the last scheduled comparison ended, or else when the schedule was enabled.

@@ -48,7 +48,7 @@ func withFixture(t *testing.T, c config.Verify, test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixture{T: t, calls: make(chan call, 10), record: cluster.Record{Epoch: 1, Phase: cluster.PhaseSteady, Primary: "db1"},
 			own: cluster.Fact{Node: "db2", Mode: cluster.ModeActive,
-				Server: cluster.ServerFact{State: cluster.ServerUp, Replica: cluster.ReplicaFact{Source: "db1", Receiver: true, Applier: true}}}}
+				Server: cluster.ServerFact{State: cluster.ServerUp, Version: "8.4.0", BinLog: true, Replica: cluster.ReplicaFact{Source: "db1", Receiver: true, Applier: true}}}}
 		f.startAgent(Options{Self: "db2", StateDir: t.TempDir(), Config: func() config.Verify { return c }, Compare: f.compare,
 			ReadLocal: func(ctx context.Context, _ compare.Request) (compare.Response, error) {
 				<-ctx.Done()

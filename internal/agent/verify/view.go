@@ -28,10 +28,11 @@ type clusterView struct {
 	primaryDiffers  bool           // the primary has the condition DataDiffers
 	rejoin          cluster.Rejoin // the latest rejoin of this node that this agent has seen
 	recloneID       string         // the latest successful reclone of this node that this agent has seen
+	repairID        string         // likewise, of a reclone or a rewind
 	members         *[]cluster.Node
 
-	servesWithoutGTIDs bool
-	donorBaseline      string // the baseline of the donor when rejoin began
+	server serverView
+	donor  cluster.DataVerification // of the donor, when rejoin began
 }
 
 // lifetime has a context that is cancelled when the situation changes. All comparisons and reads depend on it.
@@ -88,17 +89,20 @@ func (v *Verifier) observe(r cluster.Record, members []cluster.Node, own, primar
 		r.MaintenanceOf(own.Node) == nil && own.Server.Replica.Receiver && own.Server.Replica.Applier
 	next.isFiltered = next.primary != own.Node && (len(own.Server.Filters) > 0 || len(primary.Server.BinlogFilters()) > 0 || own.Server.SkippedErrors != "")
 	next.isApplierBroken = own.Server.Replica.Broken
-	next.servesWithoutGTIDs = r.Primary == own.Node && own.Mode == cluster.ModeActive &&
-		own.Server.State == cluster.ServerUp && own.Server.GTIDsDisabled && !own.Server.ReadOnly
+	next.server = newServerView(r, own)
 	next.primaryDiffers = primary.DescribeDataDifference() != ""
 	if j := r.RejoinOf(own.Node); j != nil {
 		if j.ID != old.rejoin.ID {
-			next.donorBaseline = donor.Verification.Baseline
+			next.donor = donor.Verification
+			next.donor.WasFiltered = next.donor.WasFiltered && j.Donor != r.Primary // a copy of the primary equals the primary
 		}
 		next.rejoin = *j
 	}
-	if j := next.rejoin; j.Method == cluster.RejoinReclone && j.IsLocalWorkFinished(own) && own.RejoinResult.Failed == "" {
-		next.recloneID = j.ID
+	if j := next.rejoin; (j.Method == cluster.RejoinReclone || j.Method == cluster.RejoinRewind) && j.IsLocalWorkFinished(own) && own.RejoinResult.Failed == "" {
+		next.repairID = j.ID
+		if j.Method == cluster.RejoinReclone {
+			next.recloneID = j.ID
+		}
 	}
 	if !slices.Equal(*old.members, members) {
 		next.members = new(slices.Clone(members))

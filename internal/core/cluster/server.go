@@ -141,6 +141,8 @@ type ReplicaFact struct {
 	// Broken is true if the applier has stopped with the error in Error. The relay log is not
 	// applied until the operator fixes that error.
 	Broken bool `json:"broken,omitempty"`
+	// HasDataConflict is true if the applier has stopped because rows or tables differ from the source's.
+	HasDataConflict bool `json:"-"`
 	// StoppedByOperator is true while the agent leaves an applier stopped that an operator or a
 	// backup program has stopped.
 	StoppedByOperator bool `json:"stopped_by_operator,omitempty"`

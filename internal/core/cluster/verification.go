@@ -55,7 +55,7 @@ type DataVerification struct {
 }
 
 // DataUnverifiedDetail describes a replica whose baseline is not the primary's.
-const DataUnverifiedDetail = "a primary has served without GTIDs, and not all rows were compared since: run `baton verify`"
+const DataUnverifiedDetail = "a primary has served without GTIDs or without a complete binary log, and not all rows were compared since: run `baton verify`"
 
 // PrimaryToCompareWith returns the node with which the data of the node f is compared. That is the
 // node itself if it is the primary. Without a cluster record, as in observe mode, the servers' own

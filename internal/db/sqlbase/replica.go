@@ -108,8 +108,20 @@ func (r Replica) toReplicaFact(nodeOf func(string, int) (cluster.NodeName, bool)
 	}
 	if r.SQLError != "" {
 		f.Error, f.Broken = redact.ApplierError(r.SQLErrno, r.SQLError), !r.IsApplierRunning()
+		f.HasDataConflict = f.Broken && isDataConflict(r.SQLErrno)
 	}
 	return f
+}
+
+// isDataConflict reports whether an applier error shows that rows or tables differ from the source's.
+func isDataConflict(code int) bool {
+	switch code {
+	case 1032, 1062, 1451, 1452, // a row is missing, is a duplicate, or violates a foreign key
+		1049, 1050, 1054, 1146, // a schema, table or column is missing, or a table exists already
+		1677, 13146: // a column has another type
+		return true
+	}
+	return false
 }
 
 // verifyReceiverStopped returns an error if the receiver is still running after a stop statement.
