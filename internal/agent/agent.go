@@ -154,6 +154,7 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	if a.recovery, err = a.newRecoveryManager(); err != nil {
 		return nil, err
 	}
+	a.host.recovery = a.recovery
 	a.membership = a.newMembershipManager()
 	a.witness = a.newWitnessSupervisor()
 	a.adoption = &adoptionStepRunner{environment: env, runOnHost: a.opts.RunAdoptionStep, restarter: a.restarter}

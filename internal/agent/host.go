@@ -19,6 +19,7 @@ import (
 	"github.com/baton-db/baton/internal/agent/leasekeeper"
 	"github.com/baton-db/baton/internal/agent/netcheck"
 	"github.com/baton-db/baton/internal/agent/readervip"
+	"github.com/baton-db/baton/internal/agent/recovery"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -60,6 +61,7 @@ type hostComponents struct {
 	clientLedger   *clientconn.ConnectionTracker // nil if client connections are not tracked
 	clientTakeover *clientconn.StaleConnResetter // resets the old primary's clients; nil without clientLedger or in observe mode
 
+	recovery    *recovery.Manager
 	linkProber  *vip.LinkProber       // nil if no VIPs are configured
 	vipVerifier *netcheck.VIPVerifier // nil if other nodes do not check this node's VIPs
 
@@ -108,7 +110,7 @@ func (h *hostComponents) open(ctx context.Context, onNewerEpoch func(endpoint st
 	}
 
 	h.endpoints, err = endpointmgr.Open(endpointmgr.Options{Config: c, Passwords: h.activeConfig().Passwords, Timeline: h.recorder,
-		Log: h.Log, Wall: h.Wall, ServerTLS: h.serverTLS, OnNewerEpoch: onNewerEpoch,
+		Log: h.Log, Wall: h.Wall, ServerTLS: h.serverTLS, OnNewerEpoch: onNewerEpoch, CheckNotSuperseded: h.recovery.CheckNotSuperseded,
 		Report: func(statuses []cluster.EndpointStatus) {
 			h.updateNode(func(local *node.Node) { local.UpdateEndpoints(statuses) })
 		}})

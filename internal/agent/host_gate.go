@@ -71,6 +71,7 @@ func (h *hostComponents) initVIPSet() error {
 	if len(cfg.Addresses) == 0 {
 		return nil
 	}
+	cfg.MustProbeFirst = h.recovery.MayBeSuperseded
 	set, err := vip.New(cfg, h.Log)
 	if err != nil {
 		return err

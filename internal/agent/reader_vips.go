@@ -35,6 +35,7 @@ func (h *hostComponents) initReaderVIPs() error {
 	}
 	var local readervip.VIPSet = readervip.EmptyVIPSet{}
 	if len(cfg.Addresses) > 0 {
+		cfg.MustProbeFirst = h.recovery.MayBeSuperseded
 		if h.readerVIPs, err = vip.New(cfg, h.Log); err != nil {
 			return err
 		}
@@ -42,7 +43,7 @@ func (h *hostComponents) initReaderVIPs() error {
 	}
 	o := readervip.Options{Self: c.Node, Agent: h.incarnation, Ports: fencedTrafficScope(c).Ports, MaxLag: c.Readers.MaxLag,
 		FallbackToPrimary: c.Readers.NoReplica == config.FallbackPrimary, AssignmentTTL: c.ReaderVIPHoldTime(), Settings: h.settings,
-		VIPs: local, Sites: map[netip.Addr]string{}, Log: h.Log,
+		VIPs: local, MayDefend: h.recovery.MayDefendVIP, Sites: map[netip.Addr]string{}, Log: h.Log,
 		HeldLease: func() lease.Lease { return h.renewer.HeldLease() },
 		Members: func() vip.NodesByMAC {
 			_, facts := h.executor.ClusterState()

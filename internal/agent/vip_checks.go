@@ -69,7 +69,7 @@ func (h *hostComponents) registerVIPHandlers(link *peer.Link) {
 			return struct{}{}, nil
 		}
 		h.Log.Warn("another node removed a stray VIP: announcing the VIPs again", "node", from)
-		return struct{}{}, h.writerVIPs.Reannounce()
+		return struct{}{}, h.writerVIPs.Announce(listWriterVIPs(h.Config))
 	}))
 }
 
@@ -167,7 +167,7 @@ func (h *hostComponents) startVIPChecks(ctx context.Context) {
 // them.
 func (h *hostComponents) watchVIPConflicts(ctx context.Context) {
 	c := &netcheck.VIPConflictHandler{Node: h.describeNodeForNetcheck(), Addresses: h.writerVIPs,
-		ResetClients: h.executor.Sockets.DestroyClients, Log: h.Log,
+		ResetClients: h.executor.Sockets.DestroyClients, MayDefend: h.recovery.MayDefendVIP, Log: h.Log,
 		OnLost: func(ctx context.Context, address string, due bool) { h.onVIPLost(ctx, address, due) },
 		SetCondition: func(why cluster.Reason, detail string) {
 			h.postEvent(func(l *mainLoop) { l.setConditionDetailOfSource(why, "claim", detail) })

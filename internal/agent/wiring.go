@@ -98,6 +98,7 @@ func (a *Agent) attachComponents(l *mainLoop) {
 		addComponent(l, beforeSteps, database.Host)
 	}
 
+	addComponent(l, afterSteps, a.recovery)
 	addComponent(l, afterSteps, h.clientTakeover)
 	addComponent(l, afterSteps, h.vipVerifier)
 	addComponent(l, afterSteps, newPrimaryAnnouncer(a.environment)) // announce the primary before updating the endpoints, which is slow

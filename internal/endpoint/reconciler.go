@@ -40,6 +40,9 @@ type Reconciler struct {
 	// OnCallDone, if not nil, receives the duration of each Set and Observe call, on Run's
 	// goroutine. Calls that were cancelled because the target changed are not reported.
 	OnCallDone func(call CallKind, took time.Duration, err error)
+	// CheckNotSuperseded, if not nil, returns an error if the cluster was recovered without this
+	// node. It is called only while WatchEpoch is on, and may wait for silent nodes.
+	CheckNotSuperseded func(context.Context) error
 
 	mu            sync.Mutex
 	desiredTarget Target
@@ -152,6 +155,7 @@ const staleAfter = 2 * time.Minute
 func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 	state := State{Name: r.Name, Kind: r.Kind, Want: want}
 	pauses := newCallSchedule(r.Timing, r.Endpoint)
+	began := time.Now()
 	var failingSince time.Time // time of the first Observe failure since the last success
 	var lastSequence int64     // This is the sequence number of the replica list in the previous attempt.
 	for {
@@ -160,8 +164,7 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 		var setErr error
 		if !state.Converged {
 			state.Attempts++
-			setErr = r.timedCall(ctx, CallSet, "set target",
-				func(ctx context.Context) error { return r.Endpoint.Set(ctx, want) })
+			setErr = r.setEndpointTarget(ctx, state, time.Since(began))
 		}
 
 		state.Problem = setErr
@@ -219,6 +222,21 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 			return
 		}
 	}
+}
+
+// newTargetAge is how long clients are assumed to wait for a new target, so that nothing may delay Set.
+const newTargetAge = 10 * time.Second
+
+// setEndpointTarget sets the endpoint to state.Want, which has been desired for the duration age.
+// An endpoint that stores no epoch would accept a superseded primary, so this node checks that first.
+func (r *Reconciler) setEndpointTarget(ctx context.Context, state State, age time.Duration) error {
+	isRepair := state.RepairCount > 0 || age > newTargetAge
+	if isRepair && state.Got.Epoch == 0 && r.watchesEpoch.Load() && r.CheckNotSuperseded != nil {
+		if err := errors.Join(r.CheckNotSuperseded(ctx), ctx.Err()); err != nil {
+			return err
+		}
+	}
+	return r.timedCall(ctx, CallSet, "set target", func(ctx context.Context) error { return r.Endpoint.Set(ctx, state.Want) })
 }
 
 // keepOnStandby keeps a host-local endpoint on standby until ctx ends. On standby, the

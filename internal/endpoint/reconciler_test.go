@@ -140,6 +140,25 @@ func TestReconciler_RepairsExternalChange(t *testing.T) {
 	})
 }
 
+func TestReconciler_SupersededNodeRepairsNothing(t *testing.T) {
+	for want, err := range map[string]error{"db1": nil, "db2": errors.New("superseded")} {
+		synctest.Test(t, func(t *testing.T) {
+			b := &fakeEndpoint{}
+			r := startReconciler(t, b, func(r *endpoint.Reconciler) { r.CheckNotSuperseded = func(context.Context) error { return err } })
+			r.WatchEpoch(true)
+			r.SetTarget(targetDB1())
+			if synctest.Wait(); !r.lastState().Converged {
+				t.Error("a new target depends on the check")
+			}
+			b.withLock(func() { b.target = endpoint.Target{Node: "db2"} })
+			time.Sleep(time.Minute)
+			if got := r.lastState().Got.Node; string(got) != want {
+				t.Errorf("the endpoint points to %s, want %s", got, want)
+			}
+		})
+	}
+}
+
 // The last observed target may be outdated after Observe has failed for minutes.
 func TestReconciler_MarksStateStaleWhenObserveFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/proc"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
+	"github.com/baton-db/baton/test/lab/process"
 )
 
 func TestTwoHosts_SurvivesFailuresAndMaintenanceOnMySQL(t *testing.T) {
@@ -30,7 +31,9 @@ func TestTwoHosts_SurvivesFailuresAndMaintenanceOnMySQL(t *testing.T) {
 
 func TestTwoHosts_RecoversWithoutHostOfWitnessOnMySQL(t *testing.T) {
 	t.Parallel()
-	testTwoHostDatabase(t, flavor.MySQL, twoHosts.testRecoveryAfterLinkLoss, twoHosts.testRecovery)
+	l := startLab(t, twoHostOptions(flavor.MySQL))
+	runWithWritingClients(t, l, func(h twoHosts) { h.run(t, twoHosts.testRecoveryAfterLinkLoss, twoHosts.testRecovery) })
+	newTwoHosts(l, nil).testReturningHostAsksSurvivor(t)
 }
 
 func TestTwoHosts_WorksOnMariaDB(t *testing.T) {
@@ -308,4 +311,19 @@ func (h twoHosts) recoverAfter(t *testing.T, fault string) {
 	mustRunBaton(t, l, h.other, readmit...)
 	h.waitForWitnessAtHome(t)
 	requireNoGTIDReuse()
+}
+
+// testReturningHostAsksSurvivor recovers without a host that keeps serving. The survivor's requests
+// never reach that host, so it learns of the recovery only if the duplicate VIP makes it ask.
+func (h twoHosts) testReturningHostAsksSurvivor(t *testing.T) {
+	l := h.l
+	returnHome(t, l, h.home)
+	waitSteady(t, l)
+	mustInjectFault(t, l, "partition", h.home)
+	waitForRecoveryPlan(t, l, h.other, "--lost", h.home)
+	mustRunBaton(t, l, h.other, "recover", "--lost", h.home, "--confirm", h.home)
+	noError(t, process.Run(testContext(t), "ip", "netns", "exec", l.Network.Namespace(h.home), "nft", fmt.Sprintf(
+		"add table inet test; add chain inet test in { type filter hook input priority 0; }; add rule inet test in iifname != lo tcp dport %d drop", lab.LinkPort)))
+	healSiteFault(t, l, "partition", h.home)
+	waitUntilSuperseded(t, l, h.home)
 }

@@ -45,6 +45,8 @@ type Options struct {
 	// OnNewerEpoch is called when an endpoint that all nodes share was last updated in a later
 	// epoch than this primary's. It may be nil.
 	OnNewerEpoch func(endpoint string, epoch cluster.Epoch)
+	// CheckNotSuperseded is endpoint.Reconciler.CheckNotSuperseded.
+	CheckNotSuperseded func(context.Context) error
 }
 
 // Manager holds the endpoints that this node manages. An endpoint that all nodes share is updated
@@ -85,7 +87,7 @@ func (s *Manager) addEndpoint(e config.Endpoint, kind endpoint.Kind, hostLocal b
 	}
 	one.Reconciler = &endpoint.Reconciler{Name: e.Name, Kind: kind, Endpoint: opened, Log: s.opts.Log,
 		Timing: endpoint.Timing{CallTimeout: e.Timeout, PollInterval: e.Check, RetryDelay: initialRetryDelay}, OnCallDone: one.callLatencies.record,
-		Report: func(now endpoint.State) { s.onStateChange(one, now) }}
+		CheckNotSuperseded: s.opts.CheckNotSuperseded, Report: func(now endpoint.State) { s.onStateChange(one, now) }}
 	s.endpoints = append(s.endpoints, one)
 	slices.SortFunc(s.endpoints, func(a, b *managedEndpoint) int { return cmp.Compare(a.Name, b.Name) })
 	return one

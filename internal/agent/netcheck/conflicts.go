@@ -59,6 +59,8 @@ type VIPConflictHandler struct {
 		Drop(context.Context) error
 	}
 	ResetClients func(context.Context) (int, error) // resets the client connections
+	// MayDefend reports whether this host may announce a VIP against another host's claim.
+	MayDefend func(ctx context.Context, claimant cluster.NodeName, hasVirtualMAC bool) bool
 	// OnLost is called when a VIP was removed from this host. The argument due is true if the VIP
 	// should still be bound here.
 	OnLost func(ctx context.Context, address string, due bool)
@@ -110,7 +112,9 @@ func (c *VIPConflictHandler) handleClaim(ctx context.Context, e vip.Event) (othe
 	other = vipOwnershipClaim{address: e.Address.String(), mac: e.MAC, node: cluster.NodesByMAC(facts)[mac],
 		virtualMAC: e.Address.MAC.String() == mac}
 	if ownsVIPs(c.Self, record, c.HeldLease(), clock.Now()) {
-		if err := c.Addresses.Reannounce(); err != nil {
+		if !c.MayDefend(ctx, other.node, other.virtualMAC) {
+			c.Log.Warn("the cluster may have been recovered without this node: not announcing the VIPs again", "node", other.node)
+		} else if err := c.Addresses.Reannounce(); err != nil {
 			c.Log.Warn("failed to announce the VIPs again", "err", err)
 		}
 		return other, true

@@ -63,6 +63,8 @@ type Options struct {
 	Members           func() vip.NodesByMAC
 	ReportStatus      func(Status)
 	Log               *slog.Logger
+	// MayDefend reports whether this host may announce a VIP against another host's claim.
+	MayDefend func(ctx context.Context, claimant cluster.NodeName, hasVirtualMAC bool) bool
 }
 
 // Holder binds on this host the reader VIPs that the primary's agent assigns to this node, and
@@ -431,6 +433,9 @@ func (r *Holder) HandleVIPConflicts(ctx context.Context, events <-chan vip.Event
 			node := r.Members()[e.MAC.String()]
 			r.Log.WarnContext(ctx, "another host claims a reader VIP",
 				"address", e.Address.String(), "mac", e.MAC.String(), "node", node)
+			if !r.MayDefend(ctx, node, e.MAC.String() == e.Address.MAC.String()) {
+				continue
+			}
 			if err := r.VIPs.Reannounce(); err != nil {
 				r.Log.WarnContext(ctx, "failed to announce the reader VIPs again", "err", err)
 			}

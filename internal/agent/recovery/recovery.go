@@ -17,6 +17,7 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
@@ -107,7 +108,8 @@ type Manager struct {
 	link      PeerLink // connection to the other agents; nil without certificates
 	startedAt cluster.Instant
 
-	lastHeartbeat sync.Map // maps a node name to the cluster.Instant of its latest heartbeat
+	lastHeartbeat   sync.Map    // maps a node name to the cluster.Instant of its latest heartbeat
+	mayMissRecovery atomic.Bool // see node.Node.MayMissRecovery
 
 	mu             sync.Mutex
 	journal        *journal         // nil unless this node's part of a recovery is unfinished

@@ -62,7 +62,7 @@ func (n *Node) MayMissRecovery(now cluster.Instant) bool {
 		case m.Name == n.Self:
 		case !isKnown || now.Sub(seen.At) > confirmationLifetime:
 			hasSilentDataNode = hasSilentDataNode || m.Role == cluster.DataRole
-		case !n.Settings.AreAtSameSite(n.Self, m.Name):
+		case n.isAtOtherSite(m.Name):
 			return false
 		}
 	}

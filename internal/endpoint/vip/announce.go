@@ -21,6 +21,12 @@ func announcementBurstSchedule() []time.Duration {
 // restartAnnouncements restarts the announcement burst for the address.
 func (h *boundAddress) restartAnnouncements(now cluster.Instant) {
 	h.burstStart, h.announcementsSent, h.nextAnnouncement = now, 0, now
+	h.isProbing = false
+}
+
+// mustProbeFirst reports whether the next announcement of h depends on a query for other owners.
+func (s *Set) mustProbeFirst(h *boundAddress) bool {
+	return h.announcementsSent >= len(announcementBurstSchedule()) && s.cfg.MustProbeFirst != nil && s.cfg.MustProbeFirst()
 }
 
 // scheduleNextAnnouncement records that an announcement was sent and schedules the next one.
@@ -38,7 +44,9 @@ func (h *boundAddress) scheduleNextAnnouncement(now cluster.Instant, refresh tim
 // SuppressARP.
 func (s *Set) announceLocked(h *boundAddress) error {
 	now := clock.Now()
-	if now >= h.expiresAt || s.arpSilenced {
+	hasProbed := h.isProbing
+	h.isProbing = false
+	if now >= h.expiresAt || s.arpSilenced || hasProbed && h.isClaimed {
 		h.nextAnnouncement = now.Add(s.cfg.RefreshInterval)
 		return nil
 	}
@@ -47,7 +55,7 @@ func (s *Set) announceLocked(h *boundAddress) error {
 		return nil
 	}
 	var err error
-	if h.announcementsSent >= len(announcementBurstSchedule()) {
+	if h.announcementsSent >= len(announcementBurstSchedule()) && !hasProbed {
 		// Send an ARP or NDP query to detect another host with this VIP. A host on which the VIP
 		// was added manually may stay silent until it is queried. Its reply can mislead neighbours,
 		// but the announcement that follows corrects them.
@@ -57,6 +65,10 @@ func (s *Set) announceLocked(h *boundAddress) error {
 		// query.
 		if frame, queryErr := s.kernel.buildNeighbourQuery(h.parent, h.IP); queryErr == nil {
 			err = s.sender.send(h.parent.index, frame)
+		}
+		if err == nil && s.mustProbeFirst(h) {
+			h.isProbing, h.isClaimed, h.nextAnnouncement = true, false, now.Add(s.cfg.ProbeTimeout)
+			return nil
 		}
 	}
 
@@ -93,6 +105,17 @@ func (s *Set) sendDueAnnouncements() (next cluster.Instant, err error) {
 // announcement immediately. Use it when another host wrongly claims one of the VIPs.
 func (s *Set) Reannounce() error {
 	return s.reannounce(func(*boundAddress) bool { return true })
+}
+
+// refreshAnnouncements is like reannounce, but follows Config.MustProbeFirst.
+func (s *Set) refreshAnnouncements(shouldAnnounce func(*boundAddress) bool) error {
+	return s.reannounce(func(h *boundAddress) bool {
+		if shouldAnnounce(h) && s.mustProbeFirst(h) {
+			h.isProbing, h.nextAnnouncement = false, clock.Now()
+			return false
+		}
+		return shouldAnnounce(h)
+	})
 }
 
 func (s *Set) reannounce(shouldAnnounce func(*boundAddress) bool) error {

@@ -47,6 +47,9 @@ type Config struct {
 	// DuplicateReportInterval is the minimum time between two reports of the same duplicate
 	// address. The default is 1 s.
 	DuplicateReportInterval time.Duration
+	// MustProbeFirst, if not nil, reports whether another host may legitimately have the VIPs. After
+	// the initial burst, only Reannounce then announces a VIP that another host claims. It must not block.
+	MustProbeFirst func() bool
 
 	// Namespace is a file descriptor of the network namespace to use. 0 means the namespace of this
 	// process. It must stay open until Close. Tests use it to simulate several hosts in one

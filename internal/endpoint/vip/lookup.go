@@ -224,7 +224,7 @@ func (s *Set) BoundLocations() (map[netip.Addr]BoundLocation, error) {
 // Announce restarts the initial series of announcements for the given VIPs, if they are bound. Use
 // it when a neighbour has a wrong ARP or NDP entry.
 func (s *Set) Announce(ips []netip.Addr) error {
-	return s.reannounce(func(h *boundAddress) bool { return slices.Contains(ips, h.IP) })
+	return s.refreshAnnouncements(func(h *boundAddress) bool { return slices.Contains(ips, h.IP) })
 }
 
 // mapConcurrently calls do for all addresses concurrently and returns the results in order.

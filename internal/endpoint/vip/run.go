@@ -207,7 +207,7 @@ func (r *runner) handleOwnershipClaim(ctx context.Context, c addressOwnershipCla
 	affected := h != nil && !r.arpSilenced
 	r.mu.Unlock()
 	now := clock.Now()
-	if last, ok := r.lastReported[c.ip]; !affected || ok && now.Sub(last) < r.cfg.DuplicateReportInterval {
+	if !affected {
 		return
 	}
 
@@ -219,6 +219,12 @@ func (r *runner) handleOwnershipClaim(ctx context.Context, c addressOwnershipCla
 		}
 	}
 
+	r.mu.Lock()
+	h.isClaimed = true
+	r.mu.Unlock()
+	if last, ok := r.lastReported[c.ip]; ok && now.Sub(last) < r.cfg.DuplicateReportInterval {
+		return
+	}
 	r.lastReported[c.ip] = now
 	r.log.WarnContext(ctx, "another host claims a VIP", "address", c.ip, "mac", c.mac.String())
 	r.emitEvent(Event{Kind: DuplicateSeen, Address: h.Address, MAC: c.mac, At: now})

@@ -86,6 +86,10 @@ type boundAddress struct {
 	announcementsSent int
 	nextAnnouncement  cluster.Instant
 	announcedOnce     bool // at least one announcement was sent
+	// isProbing is true while the next announcement waits for the replies to a query.
+	isProbing bool
+	// isClaimed is true if another host has claimed the address since the latest query.
+	isClaimed bool
 }
 
 // New returns the Set for cfg. It opens the required sockets, but starts no goroutine and changes

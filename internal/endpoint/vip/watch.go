@@ -113,7 +113,7 @@ func (r *runner) handleLinkChange(ctx context.Context, name string) {
 		} else if n > 0 {
 			r.log.InfoContext(ctx, "restored neighbour entries after carrier loss", "interface", name, "known_again", n)
 		}
-		if err := r.reannounce(func(h *boundAddress) bool { return h.Interface == name }); err != nil {
+		if err := r.refreshAnnouncements(func(h *boundAddress) bool { return h.Interface == name }); err != nil {
 			r.log.WarnContext(ctx, "failed to announce the VIPs", "err", err)
 		}
 	}

@@ -248,6 +248,33 @@ func TestRun_ProbeDetectsSecondVIPOwnerThatNeverAnnounces(t *testing.T) {
 	}
 }
 
+func TestRun_ProbesFirstAndLeavesClaimedVIPToOtherHost(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	s := l.db1.newSet(t, func(c *vip.Config) {
+		c.RefreshInterval, c.ProbeTimeout, c.MustProbeFirst = 20*time.Millisecond, time.Second, func() bool { return true }
+	})
+	runSet(t, s)
+	bind(t, s)
+	l.db2.ip(t, "addr add "+vip4.String()+"/32 dev eth0")
+	awaitEvent(t, s, vip.DuplicateSeen) // the first query follows the initial burst
+	captured := l.cl.captureFrames(t)
+	if err := s.Announce([]netip.Addr{vip4}); err != nil {
+		t.Fatal(err)
+	}
+	isAnnouncement := func(f frame) bool { return f.spa == vip4 && f.tpa == vip4 }
+	for range 2 {
+		captured.await(t, "a query", func(f frame) bool {
+			if isAnnouncement(f) {
+				t.Error("the claimed VIP was announced")
+			}
+			return f.tpa == vip4
+		})
+	}
+	l.db2.ip(t, "addr del "+vip4.String()+"/32 dev eth0")
+	captured.await(t, "an announcement after the claim has ended", isAnnouncement)
+}
+
 func TestRun_RateLimitsDuplicateAddressEvents(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
