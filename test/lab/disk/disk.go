@@ -52,8 +52,13 @@ func (d Disk) Create(ctx context.Context, size int64) error {
 	return process.Run(ctx, "mkfs.ext4", "-q", "-F", "-m", "0", "-E", "nodiscard,lazy_itable_init=1,lazy_journal_init=1", d.Image)
 }
 
-// Mount mounts the disk with errors=remount-ro, as on most real hosts.
+// Mount mounts the disk with errors=remount-ro, as on most real hosts. It first recreates the mount
+// point, which removes the copies of an earlier mount from other mount namespaces. With such a copy,
+// the kernel would mount the stopped file system again instead of recovering it.
 func (d Disk) Mount(ctx context.Context) error {
+	if err := errors.Join(os.Remove(d.MountPoint), os.Mkdir(d.MountPoint, 0o750)); err != nil {
+		return fmt.Errorf("recreate the mount point: %w", err)
+	}
 	return process.Run(ctx, "mount", "-t", "ext4", "-o", "loop,noatime,errors=remount-ro", d.Image, d.MountPoint)
 }
 

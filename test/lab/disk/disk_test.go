@@ -3,8 +3,10 @@ package disk
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -118,6 +120,13 @@ func TestDeviceLookup_RejectsPlainDirectory(t *testing.T) {
 
 func TestDropUnsynced_KeepsOnlySyncedData(t *testing.T) {
 	d := newMountedDisk(t)
+	// A container that starts meanwhile gets a private copy of the mount.
+	container := exec.Command("sleep", "infinity")
+	container.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNS}
+	if err := container.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _, _ = container.Process.Kill(), container.Wait() })
 	unsynced := filepath.Join(d.MountPoint, "unsynced")
 	if err := errors.Join(writeTestFile(d, 100), d.Sync(), os.WriteFile(unsynced, []byte("text"), 0o600),
 		d.DropUnsynced(), d.Unmount(), d.Mount(t.Context())); err != nil {
