@@ -6,7 +6,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -30,33 +29,16 @@ type externalServer struct {
 // data as the lab's nodes.
 func startExternalServer(t *testing.T, l *lab.Lab, options ...string) *externalServer {
 	t.Helper()
-	const host = "cl"
-	dir := filepath.Join(l.Dir, "outside")
-	socket, log := filepath.Join(dir, "mysqld.sock"), filepath.Join(dir, "mysqld.log")
-	noError(t, os.Mkdir(dir, 0o755))
-	noError(t, process.Run(testContext(t), "cp", "-a", filepath.Join(l.Dir, "template"), filepath.Join(dir, "data")))
-	args := []string{l.Program, "--no-defaults", "--user=root", "--datadir=" + filepath.Join(dir, "data"), "--tmpdir=" + dir,
-		"--socket=" + socket, "--pid-file=" + filepath.Join(dir, "pid"), "--server-id=900", "--skip-name-resolve",
-		"--log-bin=outside", "--binlog-format=ROW", "--sync-binlog=0", "--innodb-flush-log-at-trx-commit=2",
-		"--innodb-buffer-pool-size=32M", "--performance-schema=OFF"}
-	if l.Flavor == flavor.MySQL {
-		args = append(args, "--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--mysqlx=OFF", "--secure-file-priv=NULL",
-			"--loose-innodb-redo-log-capacity=32M", "--plugin-load-add=semisync_replica.so")
-	} else {
-		args = append(args, "--gtid-domain-id=9", "--innodb-log-file-size=16M")
-	}
-	p, err := process.Start(process.Spec{LabDir: l.Dir, Name: "outside-server", Namespace: l.Network.Namespace(host),
-		Args: append(args, options...), Log: log})
+	p, err := l.Servers.StartOutside(testContext(t), options...)
 	noError(t, err)
 
 	cfg := mysql.NewConfig()
-	cfg.User, cfg.Net, cfg.Addr, cfg.Logger = "root", "unix", socket, &mysql.NopLogger{}
+	cfg.User, cfg.Net, cfg.Addr, cfg.Logger = "root", "unix", filepath.Join(l.HostDir(lab.OutsideServer), "mysqld.sock"), &mysql.NopLogger{}
 	connector, err := mysql.NewConnector(cfg)
 	noError(t, err)
 	s := &externalServer{Process: p, db: sql.OpenDB(connector)}
-	s.host, _, _ = strings.Cut(l.DirectAddress(host), ":")
+	s.host = l.HostAddress(lab.OutsideHost)
 	t.Cleanup(func() { _ = s.db.Close() })
-	noError(t, lab.WaitProcessReady(testContext(t), p, "the external server accepts connections", log, s.db.PingContext))
 	return s
 }
 
