@@ -2,6 +2,7 @@ package lab
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 
@@ -13,7 +14,10 @@ import (
 // diskSize is the capacity of a data node's disk in bytes.
 const diskSize = 1 << 30
 
-// createDisks creates and mounts a disk for every data node if Options.Disks is set. The parent
+// stateDiskSize is the capacity of an agent's own disk. The store's write-ahead log takes 128 to 192 MiB.
+const stateDiskSize = 320 << 20
+
+// createDisks creates and mounts the disks of all nodes if Options.Disks is set. The parent
 // directory is a shared mount so that later mounts and unmounts reach running processes. Each lab
 // process has its own mount namespace (`ip netns exec`), which receives changes only from shared
 // mounts.
@@ -33,26 +37,37 @@ func (d *DataDirs) createDisks(ctx context.Context) error {
 			return fmt.Errorf("make %s a shared mount: %w", base, err)
 		}
 	}
-	return ForEachParallel(d.DataNodes(), func(n string) error {
+	return d.forEachDisk(func(node string, one disk.Disk) error {
+		size := int64(stateDiskSize)
+		if one == d.disk(node) {
+			size = diskSize
+		}
 		return RunSteps(
-			func() error { return os.MkdirAll(d.disk(n).MountPoint, 0o750) },
-			func() error { return d.disk(n).Create(ctx, diskSize) },
-			func() error { return d.disk(n).Mount(ctx) },
+			func() error { return os.MkdirAll(one.MountPoint, 0o750) },
+			func() error { return one.Create(ctx, size) },
+			func() error { return one.Mount(ctx) },
 		)
 	})
 }
 
-// unmountDisk unmounts the node's disk. It retries while files on the disk are still open.
-func (d *DataDirs) unmountDisk(ctx context.Context, node string) error {
-	return WaitUntil(ctx, "no process uses the disk of "+node, func(context.Context) error { return d.disk(node).Unmount() })
+func (d *DataDirs) forEachDisk(do func(node string, one disk.Disk) error) error {
+	return ForEachParallel(d.Nodes(), func(node string) (err error) {
+		for _, one := range d.disksOf(node) {
+			err = errors.Join(err, do(node, one))
+		}
+		return err
+	})
+}
+
+// unmountDisk unmounts a disk. It retries while files on the disk are still open.
+func unmountDisk(ctx context.Context, d disk.Disk) error {
+	return WaitUntil(ctx, "no process uses the disk at "+d.MountPoint, func(context.Context) error { return d.Unmount() })
 }
 
 // removeDisks unmounts all disks. All processes of the lab must have exited.
 func (d *DataDirs) removeDisks(ctx context.Context) error {
-	for _, n := range d.DataNodes() {
-		if err := d.unmountDisk(ctx, n); err != nil {
-			return err
-		}
+	if err := d.forEachDisk(func(_ string, one disk.Disk) error { return unmountDisk(ctx, one) }); err != nil {
+		return err
 	}
 	return disk.Disk{MountPoint: d.path("disks")}.Unmount()
 }
@@ -68,7 +83,7 @@ func (d *DataDirs) repairDisk(ctx context.Context, node string) error {
 	if err := d.withLock(node, func() error { // the agent must not start the server during the repair
 		return RunSteps(
 			func() error { return d.kill(ctx, serverProcessName(node)) },
-			func() error { return d.unmountDisk(ctx, node) },
+			func() error { return unmountDisk(ctx, d.disk(node)) },
 			func() error { return d.disk(node).Repair(ctx) },
 			func() error { return d.disk(node).Mount(ctx) },
 		)
@@ -80,5 +95,14 @@ func (d *DataDirs) repairDisk(ctx context.Context, node string) error {
 
 // SyncDisks makes all files on the dedicated disks durable, such as those that the lab has copied.
 func (d *DataDirs) SyncDisks() error {
-	return ForEachParallel(d.DataNodes(), func(n string) error { return d.disk(n).Sync() })
+	return d.forEachDisk(func(_ string, one disk.Disk) error { return one.Sync() })
+}
+
+// FreeStateSpace returns the free bytes of the file system with the data directory of the node's agent.
+func (d *DataDirs) FreeStateSpace(node string) (uint64, error) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(d.stateDir(node), &st); err != nil {
+		return 0, fmt.Errorf("read the free space of %s: %w", d.stateDir(node), err)
+	}
+	return st.Bavail * uint64(st.Bsize), nil
 }

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -164,7 +163,7 @@ func (fs *Faults) undoSwitchover(ctx context.Context, _ string) error {
 	return ForEachParallel(fs.DataNodes(), func(n string) error { return fs.agents.Start(ctx, n) })
 }
 
-// BeginPowerLoss is like the fault power, but the server's dedicated disk also loses all data that
+// BeginPowerLoss is like the fault power, but the host's dedicated disks also lose all data that
 // was not synced, and the host returns with a new boot ID and an empty run directory.
 func (fs *Faults) BeginPowerLoss(ctx context.Context, node string) (powerOn func() error, err error) {
 	runDir := filepath.Dir(fs.ControlSocket(node))
@@ -176,10 +175,10 @@ func (fs *Faults) BeginPowerLoss(ctx context.Context, node string) (powerOn func
 			return errors.Join(err, writeFile(fs.bootIDFile(node), id, 0o644))
 		},
 	}
-	if slices.Contains(fs.DataNodes(), node) {
-		steps = append(steps, fs.disk(node).DropUnsynced,
-			func() error { return fs.data.unmountDisk(ctx, node) },
-			func() error { return fs.disk(node).Mount(ctx) })
+	for _, d := range fs.disksOf(node) {
+		steps = append(steps, d.DropUnsynced,
+			func() error { return unmountDisk(ctx, d) },
+			func() error { return d.Mount(ctx) })
 	}
 	return func() error { return fs.power.powerOn(ctx, node) }, RunSteps(steps...)
 }

@@ -51,6 +51,9 @@ func (l *Layout) dataDir(node string) string {
 
 // stateDir returns the data directory of the node's agent.
 func (l *Layout) stateDir(node string) string {
+	if l.StateDisks {
+		return l.path("disks", node+"-state")
+	}
 	if l.StateOnDisk && slices.Contains(l.DataNodes(), node) {
 		return l.path("disks", node, "state")
 	}
@@ -63,6 +66,17 @@ func (l *Layout) bootIDFile(host string) string { return l.path(host, "boot-id")
 // disk returns the dedicated disk of a data node.
 func (l *Layout) disk(node string) disk.Disk {
 	return disk.Disk{Image: l.path(node, "disk.img"), MountPoint: l.path("disks", node)}
+}
+
+// disksOf returns the disks that a node can have: that of its server, and that of its agent.
+func (l *Layout) disksOf(node string) (disks []disk.Disk) {
+	if slices.Contains(l.DataNodes(), node) {
+		disks = append(disks, l.disk(node))
+	}
+	if l.StateDisks {
+		disks = append(disks, disk.Disk{Image: l.path(node, "state.img"), MountPoint: l.stateDir(node)})
+	}
+	return disks
 }
 
 // serverTool returns the path of a program that is installed with the database server.

@@ -125,6 +125,8 @@ type Options struct {
 	SkipSteadyWait bool `json:"-"`
 	// StateOnDisk puts the data directory of each agent on its server's disk. It requires Disks.
 	StateOnDisk bool `json:"state_on_disk,omitempty"`
+	// StateDisks puts the data directory of each agent on a small disk of its own. It requires Disks.
+	StateDisks bool `json:"state_disks,omitempty"`
 	// Templates, if set, provides the initial data and the passwords.
 	Templates *TemplateCache `json:"-"`
 
