@@ -53,7 +53,7 @@ func runChaosSeed(t *testing.T, flavorName, seed string, flags ...string) {
 	noError(t, err)
 	var r chaos.Result
 	noError(t, json.Unmarshal(output, &r))
-	if r.HasFailed() || r.Rounds != 3 || r.Steps["power-loss"] == 0 || r.PrimaryChanges == 0 || r.Acknowledged == 0 {
-		t.Errorf("want 3 rounds with a power loss, a new primary, writes and no violation, got %s", output)
+	if r.HasFailed() || r.Rounds != 3 || r.Steps["power-loss"] == 0 || r.PrimaryChanges == 0 || r.Acknowledged == 0 || r.Steps["account-statements"] == 0 {
+		t.Errorf("want 3 rounds with a power loss, a new primary, writes, account statements and no violation, got %s", output)
 	}
 }

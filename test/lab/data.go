@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -173,7 +174,7 @@ func (d *DataDirs) Dump(ctx context.Context, node string) error {
 
 // writeDump dumps a server's databases and their GTID position to a file. It omits the system
 // schemas, because the accounts are the same on all servers.
-func (d *DataDirs) writeDump(ctx context.Context, node, file string) error {
+func (d *DataDirs) writeDump(ctx context.Context, node, file string, options ...string) error {
 	names, err := d.servers.QueryValue(ctx, node, "SELECT GROUP_CONCAT(schema_name SEPARATOR '/') FROM information_schema.schemata "+
 		"WHERE schema_name NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')")
 	if err != nil {
@@ -181,7 +182,7 @@ func (d *DataDirs) writeDump(ctx context.Context, node, file string) error {
 	}
 	args := []string{"--no-defaults", "--socket=" + d.serverSocket(node), "--user=root", "--single-transaction",
 		"--events", "--routines", "--result-file=" + file}
-	args = append(append(args, d.dialect().dumpArgs...), "--databases")
+	args = slices.Concat(args, d.dialect().dumpArgs, options, []string{"--databases"})
 	return process.Run(ctx, d.serverTool(d.dialect().dump), append(args, strings.Split(names, "/")...)...)
 }
 

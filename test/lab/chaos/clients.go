@@ -41,12 +41,13 @@ type clients struct {
 // that they would find a second writer.
 func (c *clients) run(ctx context.Context, seed uint64) {
 	var workers sync.WaitGroup
+	user, _ := c.lab.AppCredentials()
 	stream := uint64(0)
 	start := func(host, address string, interval time.Duration) {
 		stream++
 		load := workload{rng: rand.New(rand.NewPCG(seed, stream))}
 		workers.Go(func() {
-			db := c.open(host, address)
+			db := c.open(user, host, address)
 			defer db.Close()
 			for pause(ctx, interval) {
 				w := load.next(c.lastID.Add(1))
@@ -67,9 +68,10 @@ func (c *clients) run(ctx context.Context, seed uint64) {
 
 func (c *clients) vip() string { return netip.AddrPortFrom(c.lab.WriterVIPs()[0], lab.Port).String() }
 
-func (c *clients) open(host, address string) *sql.DB {
+func (c *clients) open(user, host, address string) *sql.DB {
 	cfg := mysql.NewConfig()
-	cfg.User, cfg.Passwd = c.lab.AppCredentials()
+	_, password := c.lab.AppCredentials()
+	cfg.User, cfg.Passwd = user, password
 	cfg.Net, cfg.Addr, cfg.DBName, cfg.Timeout = "tcp", address, "app", time.Second
 	cfg.MultiStatements, cfg.Logger = true, &mysql.NopLogger{}
 	cfg.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -86,7 +88,8 @@ func (c *clients) open(host, address string) *sql.DB {
 }
 
 func (c *clients) changeSchema(ctx context.Context) error {
-	db := c.open("cl", c.vip())
+	user, _ := c.lab.AppCredentials()
+	db := c.open(user, "cl", c.vip())
 	defer db.Close()
 	return c.write(ctx, db, check.Write{ID: c.lastID.Add(1), Kind: check.DDL})
 }
@@ -124,7 +127,7 @@ func (c *clients) write(ctx context.Context, db *sql.DB, w check.Write) (err err
 	defer c.mu.Unlock()
 	if err == nil {
 		w.Outcome = check.Acknowledged
-		if w.Kind != check.DDL { // DDL has no row in the ledger
+		if w.Kind != check.DDL && w.Kind != check.User { // these have no row in the ledger
 			c.lastAcknowledged = w
 		}
 	}

@@ -16,11 +16,7 @@ func (r *run) checkHealthyCluster(ctx context.Context, st status) (isIntact bool
 	primary := st.Health.Primary
 	r.clients.running.Lock()
 	defer r.clients.running.Unlock()
-	differences, err := r.compareTables(ctx, primary)
-	for end := time.Now().Add(catchUpTimeout); len(differences) > 0 && time.Now().Before(end); {
-		pause(ctx, pollInterval)
-		differences, err = r.compareTables(ctx, primary)
-	}
+	differences, err := r.awaitNoViolation(ctx, primary, r.compareTables)
 	if err == nil && len(differences) == 0 && st.reportsDifference() {
 		differences = check.Violationf(check.TrueHealth, "the status says data-differs, but the clients' tables are equal")
 	}
@@ -28,8 +24,40 @@ func (r *run) checkHealthyCluster(ctx context.Context, st status) (isIntact bool
 		return false, err
 	}
 	r.report(differences)
-	isIntact, err = r.checkPrimary(ctx, primary)
-	return isIntact && len(differences) == 0, err
+	if isIntact, err = r.checkPrimary(ctx, primary); err != nil || !isIntact || len(differences) > 0 {
+		return false, err
+	}
+	for _, compare := range []comparison{r.compareConsumers, r.compareEvents} {
+		found, err := r.awaitNoViolation(ctx, primary, compare)
+		if err != nil {
+			return false, err
+		}
+		r.report(found)
+		isIntact = isIntact && len(found) == 0
+	}
+	return isIntact, nil
+}
+
+// A comparison finds the differences from the primary, including those that replication lag causes.
+type comparison func(ctx context.Context, primary string) ([]check.Violation, error)
+
+// awaitNoViolation returns the violations that remain after catchUpTimeout. It returns an error unless
+// all agents stay ready for the check and report this primary.
+func (r *run) awaitNoViolation(ctx context.Context, primary string, compare comparison) ([]check.Violation, error) {
+	for end := time.Now().Add(catchUpTimeout); ; pause(ctx, pollInterval) {
+		for _, node := range r.lab.Nodes() {
+			var st status
+			if err := r.baton.get(ctx, node, "/v1/status", &st); err != nil {
+				return nil, err
+			}
+			if !st.isReadyForCheck() || st.Health.Primary != primary {
+				return nil, fmt.Errorf("%s disagrees, and reports %v", node, st.Health)
+			}
+		}
+		if found, err := compare(ctx, primary); err != nil || len(found) == 0 || time.Now().After(end) {
+			return found, err
+		}
+	}
 }
 
 // checkDegradedCluster checks what it can of a cluster that has not recovered.
@@ -42,17 +70,7 @@ func (r *run) checkDegradedCluster(ctx context.Context) {
 	}
 }
 
-// compareTables returns an error unless all agents are ready for the check and report this primary.
 func (r *run) compareTables(ctx context.Context, primary string) (found []check.Violation, err error) {
-	for _, node := range r.lab.Nodes() {
-		var st status
-		if err := r.baton.get(ctx, node, "/v1/status", &st); err != nil {
-			return nil, err
-		}
-		if !st.isReadyForCheck() || st.Health.Primary != primary {
-			return nil, fmt.Errorf("%s disagrees, and reports %v", node, st.Health)
-		}
-	}
 	sums := map[string]check.Checksums{}
 	for _, node := range r.lab.DataNodes() {
 		if sums[node], err = readChecksums(ctx, r.lab, node); err != nil {
@@ -70,6 +88,7 @@ func (r *run) checkPrimary(ctx context.Context, primary string) (isIntact bool, 
 		return false, fmt.Errorf("read the data of %s: %w", primary, err)
 	}
 	writes := r.clients.records()
+	data.AddAccountStatements(writes)
 	lost := check.FindLost(writes, data)
 	r.result.Lost = len(lost)
 	damage := slices.Concat(check.Losses(lost, r.faults), check.Writers(writes, data), check.Rows(writes, data))
@@ -113,11 +132,24 @@ func (r *run) checkLostReports(ctx context.Context, node string) (all []lostSumm
 			return nil, err
 		}
 		r.checkedReports[summary] = true
+		r.reported.Add(report)
 		r.result.LostReports++
 		r.events.Info("lost transactions reported", "node", node, "report", summary)
 		r.report(check.ReportVerdict(r.clients.records(), report))
 	}
 	return all, nil
+}
+
+func (r *run) checkFreeSpace() {
+	for _, node := range r.lab.Nodes() {
+		free, err := r.lab.DataDirs.FreeStateSpace(node)
+		if err != nil {
+			r.result.Error = err.Error()
+			return
+		}
+		r.events.Info("free space in data_dir", "node", node, "mib", free>>20)
+		r.report(check.FreeSpace(node, int(free>>20)))
+	}
 }
 
 // sampleUsage records the memory and descriptors of the running agents.

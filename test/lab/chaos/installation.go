@@ -171,12 +171,13 @@ func (i Installation) labOptions(base lab.Options) lab.Options {
 	o.Name, o.Dir, o.Binary = base.Name, base.Dir, base.Binary
 	o.Flavor, o.ServerBinary, o.Defaults, o.Disks = i.Server.Flavor, i.Server.Program, true, true
 	o.Hardened, o.StateOnDisk = i.has(featureTLS), i.has(featureOneDisk)
+	o.StateDisks = !o.StateOnDisk
 	o.ExtraConfig = map[string]any{"automation": lab.UnlimitedFailovers()}
 	for _, f := range features {
 		if i.has(f.name) {
 			o.Settings = append(o.Settings, f.optionsFor(i.Server)...)
 		}
 	}
-	o.Settings = append(o.Settings, i.Options...)
+	o.Settings = slices.Concat(o.Settings, i.Options, []string{"event_scheduler=ON"})
 	return o
 }

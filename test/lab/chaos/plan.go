@@ -57,12 +57,23 @@ func NewPlan(seed uint64, c Choices) Plan {
 			faults = append(faults, names...)
 		}
 	}
+	accountsRNG := rand.New(rand.NewPCG(seed, 1))
 	for range c.Rounds {
 		round := append(chooseSteps(rng, faults, 3+rng.IntN(5)), chooseSteps(rng, actions, 1+rng.IntN(2))...)
+		round = addAccountStatements(accountsRNG, round)
 		slices.SortStableFunc(round, func(a, b Step) int { return a.AtMS - b.AtMS })
 		p.Rounds = append(p.Rounds, round)
 	}
 	return p
+}
+
+// addAccountStatements makes account statements overlap the start of a fault in every second round, on
+// average. If they ran all the time, most failovers would lose one, and Baton could rarely rewind.
+func addAccountStatements(rng *rand.Rand, round []Step) []Step {
+	if rng.IntN(2) == 0 {
+		return round
+	}
+	return append(round, Step{Do: stepAccounts, On: targets[0], AtMS: max(0, round[0].AtMS-1500), ForMS: 3000})
 }
 
 // chooseSteps returns steps that last from much less to much more than a lease.

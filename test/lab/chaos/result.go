@@ -22,6 +22,9 @@ type Result struct {
 	Acknowledged   int            `json:"acknowledged"`
 	Lost           int            `json:"lost"` // acknowledged writes, including those that are no violation
 
+	AccountStatements int `json:"account_statements"` // those that were acknowledged
+	ConsumerRebuilds  int `json:"consumer_rebuilds"`
+
 	Violations []Violation   `json:"violations"`
 	Repairs    []Repair      `json:"repairs,omitempty"`
 	Usage      []check.Usage `json:"usage,omitempty"`

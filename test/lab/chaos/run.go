@@ -41,6 +41,11 @@ type run struct {
 	baton   baton
 	clients *clients
 
+	cdcReader *cdcReader
+	consumers []consumer
+	reported  check.Reported
+	schedule  check.Schedule // the original events, and the runs that were checked
+
 	checkedEpoch   int
 	checkedReports map[lostSummary]bool
 	checkedLosses  map[int64]bool
@@ -86,13 +91,15 @@ func (r *run) runInLab(ctx context.Context, p Plan) (err error) {
 		return err
 	}
 	r.baton, r.clients = baton{r.lab}, &clients{lab: r.lab, installation: p.Installation}
+	r.cdcReader = &cdcReader{lab: r.lab, events: r.events}
 	if err = r.prepare(ctx); err == nil && len(r.result.Refusals) == 0 {
 		r.runRounds(ctx, p)
 	}
+	r.cdcReader.stop()
 	return errors.Join(cmp.Or(err, context.Cause(ctx)), r.saveEvidence(context.WithoutCancel(ctx)), r.lab.Down(ctx))
 }
 
-// prepare asks Baton whether it accepts the installation, and creates the tables.
+// prepare asks Baton whether it accepts the installation, creates the schema and starts the consumers.
 func (r *run) prepare(ctx context.Context) (err error) {
 	steadyErr := r.lab.WaitSteady(ctx)
 	if r.result.Refusals, r.result.Warnings, err = r.baton.checkConfig(ctx, r.lab.DataNodes()[0]); err != nil {
@@ -107,7 +114,17 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	if err := cmp.Or(steadyErr, err); err != nil {
 		return err
 	}
-	return r.lab.Servers.Exec(ctx, primary, r.result.Installation.schema()...)
+	_, password := r.lab.AppCredentials()
+	if err := r.lab.Servers.Exec(ctx, primary, slices.Concat(r.result.Installation.schema(), userSchema(password), eventSchema(r.result.Installation.Server))...); err != nil {
+		return err
+	}
+	if r.schedule, err = readSchedule(ctx, r.lab, primary); err != nil {
+		return err
+	}
+	if err := r.startConsumers(ctx, primary); err != nil {
+		return err
+	}
+	return r.awaitRecordedEvents(ctx, primary)
 }
 
 func (r *run) runRounds(ctx context.Context, p Plan) {
@@ -136,6 +153,7 @@ func (r *run) runRounds(ctx context.Context, p Plan) {
 		if err := lab.ForEachParallel(r.lab.DataNodes(), r.removeOldData); err != nil {
 			r.printf("cannot remove the old data of a reclone: %v", err)
 		}
+		r.checkFreeSpace()
 	}
 	stopClients()
 	clients.Wait()
@@ -143,6 +161,9 @@ func (r *run) runRounds(ctx context.Context, p Plan) {
 	for _, w := range r.clients.records() {
 		if w.Outcome == check.Acknowledged {
 			r.result.Acknowledged++
+			if w.Kind == check.User {
+				r.result.AccountStatements++
+			}
 		}
 	}
 }

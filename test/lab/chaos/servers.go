@@ -88,7 +88,9 @@ func readChecksums(ctx context.Context, l *lab.Lab, node string) (check.Checksum
 		}
 		sums[table] += fmt.Sprint(sum)
 	}
-	return sums, nil
+	users, err := queryRows(ctx, db, usersQuery)
+	sums["mysql.user"] = fmt.Sprint(users)
+	return sums, err
 }
 
 // readData reads the clients' data from one snapshot.
@@ -112,10 +114,11 @@ func readData(ctx context.Context, l *lab.Lab, node string) (check.Data, error) 
 		err = cmp.Or(err, parseErr)
 		return n
 	}
-	d := check.Data{Committed: map[int64]bool{}, Balances: map[int64]int64{}, Items: map[int64]int64{}}
+	d := check.Data{Committed: map[int64]bool{}, Balances: map[int64]int64{}, Items: map[int64]int64{}, Users: map[int64]int64{}}
 	forEach("SELECT id FROM app.ledger", func(row []string) { d.Committed[number(row[0])] = true })
 	forEach("SELECT id, amount FROM app.accounts", func(row []string) { d.Balances[number(row[0])] = number(row[1]) })
 	forEach("SELECT id, amount FROM app.items", func(row []string) { d.Items[number(row[0])] = number(row[1]) })
+	forEach(usersQuery, func(row []string) { d.Users[number(row[0])] = number(row[1]) })
 	forEach(columnsQuery, func(row []string) {
 		if id, isDDL := strings.CutPrefix(row[1], ddlColumnPrefix); isDDL {
 			d.Committed[number(id)] = true

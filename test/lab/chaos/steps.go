@@ -72,7 +72,11 @@ var stepKinds = []stepKind{
 	{name: "flush-logs", weight: 2, isAction: true, begin: statement("FLUSH LOGS")},
 	{name: "reclone", weight: 1, isAction: true, begin: command("rejoin NODE --reclone --yes", "")},
 	{name: "ddl", weight: 3, isAction: true, begin: changeSchema},
+	{name: stepAccounts, isAction: true, begin: changeUsers},
 }
+
+// stepAccounts has no weight, because addAccountStatements chooses it.
+const stepAccounts = "account-statements"
 
 // actionTimeout limits how long the operator waits for a command during the faults.
 const actionTimeout = 10 * time.Second

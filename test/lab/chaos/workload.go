@@ -72,6 +72,8 @@ func (i Installation) statementsFor(w check.Write) (body, commit string) {
 			return "DO 0", fmt.Sprintf("CREATE TABLE t%[2]d (%[1]s%[2]d INT PRIMARY KEY)", ddlColumnPrefix, w.ID)
 		}
 		return "DO 0", fmt.Sprintf("ALTER TABLE items ADD COLUMN %s%d INT", ddlColumnPrefix, w.ID)
+	case check.User:
+		return "DO 0", fmt.Sprintf(userStatements[w.To], w.Row)
 	case check.Transfer:
 		add("UPDATE accounts SET amount = amount - %d WHERE id = %d", w.Amount, w.Row)
 		add("UPDATE accounts SET amount = amount + %d WHERE id = %d", w.Amount, w.To)

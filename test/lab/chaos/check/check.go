@@ -12,16 +12,18 @@ type Rule string
 
 // The rules. docs/chaos.md describes them.
 const (
-	NoLostWrite   Rule = "no-lost-write"
-	OneWriter     Rule = "one-writer"
-	CorrectRows   Rule = "correct-rows"
-	EqualTables   Rule = "equal-tables"
-	TrueVerdict   Rule = "loss-verdict"
-	TrueHealth    Rule = "health"
-	TrueOutage    Rule = "outage-time"
-	Recovery      Rule = "recovery"
-	NamedRefusal  Rule = "named-refusal"
-	FlatResources Rule = "resources"
+	NoLostWrite     Rule = "no-lost-write"
+	OneWriter       Rule = "one-writer"
+	CorrectRows     Rule = "correct-rows"
+	EqualTables     Rule = "equal-tables"
+	Consumers       Rule = "consumers"
+	ScheduledEvents Rule = "scheduled-events"
+	TrueVerdict     Rule = "loss-verdict"
+	TrueHealth      Rule = "health"
+	TrueOutage      Rule = "outage-time"
+	Recovery        Rule = "recovery"
+	NamedRefusal    Rule = "named-refusal"
+	FlatResources   Rule = "resources"
 )
 
 // A Violation is an observation that contradicts a rule.
@@ -54,7 +56,11 @@ const (
 	Update   Kind = "update"   // adds Amount to the item Row
 	Delete   Kind = "delete"   // deletes the item Row
 	DDL      Kind = "ddl"
+	User     Kind = "account statement" // takes the user Row to the stage To
 )
+
+// UserDropped is the last stage of a user. The first is 1.
+const UserDropped = 5
 
 // An Interval is a period on the machine's clock.
 type Interval struct{ Start, End time.Time }

@@ -174,3 +174,78 @@ func TestResources_FindsGrowth(t *testing.T) {
 	expect(t, Resources(hour(1024, 0)), "resources")
 	expect(t, Resources(hour(0, 1)), "resources")
 }
+
+func TestFreeSpace_FindsFullDisk(t *testing.T) {
+	expect(t, FreeSpace("db1", 64), "")
+	expect(t, FreeSpace("db1", 3), "resources: the data_dir of db1")
+}
+
+func TestLosses_FindsLostAccountStatements(t *testing.T) {
+	var writes []Write
+	for stage := int64(1); stage <= UserDropped; stage++ {
+		writes = append(writes, Write{ID: stage, Kind: User, Row: 7, To: stage, Outcome: Acknowledged})
+	}
+	losses := func(sent int, users map[int64]int64) []Violation {
+		d := Data{Committed: map[int64]bool{}, Users: users}
+		d.AddAccountStatements(writes[:sent])
+		return Losses(FindLost(writes[:sent], d), nil)
+	}
+	expect(t, losses(2, map[int64]int64{7: 2}), "")
+	expect(t, losses(2, map[int64]int64{7: 1}), "1, first the account statement 2")
+	expect(t, losses(2, nil), "2, first the account statement 1")
+	expect(t, losses(UserDropped, nil), "")
+	expect(t, losses(UserDropped, map[int64]int64{7: 4}), "1, first the account statement 5")
+}
+
+func TestConsumer_FindsMissingAndUnreportedRows(t *testing.T) {
+	primary := map[int64]bool{1: true}
+	var reported Reported
+	reported.Add(decode[LostReport](t, `{"transactions":[{"changes":[{"table":"ledger","after":{"id":2}},{"table":"items","after":{"id":3}}]}]}`))
+	for want, c := range map[string]Consumer{
+		"":                               {Rows: map[int64]bool{1: true, 2: true}},
+		"no report names: 1, first ID 3": {Rows: map[int64]bool{1: true, 3: true}},
+		"lacks rows of the primary: 1, first ID 1": {Rows: map[int64]bool{2: true}},
+		"has stopped: 1236":                        {Rows: primary, ReceiverError: "1236"},
+		"has stopped: 1062":                        {Rows: primary, ApplierError: "1062"},
+	} {
+		expect(t, append(c.UnreportedRows(primary, reported), c.MissingRows(primary)...), want)
+	}
+}
+
+func TestConsumer_IsRebuiltOnlyAsDocumented(t *testing.T) {
+	for c, want := range map[*Consumer]bool{
+		{IsMariaDB: true, HasLostTransaction: true}:       true,
+		{IsMariaDB: true, ReceiverError: "1236"}:          false,
+		{HasLostTransaction: true}:                        false, // a rebuild would hide a later reuse of the GTID
+		{HasLostTransaction: true, ReceiverError: "1236"}: false,
+		{HasLostTransaction: true, ApplierError: "1062"}:  true,
+		{ApplierError: "1062"}:                            false,
+	} {
+		if c.NeedsRebuild() != want {
+			t.Errorf("%+v needs a rebuild: %t", *c, !want)
+		}
+	}
+}
+
+func TestEvents_FindsChangedAndMisplacedEvents(t *testing.T) {
+	run := EventRun{Event: "on", Node: "db1", HasCorrectText: true}
+	schedule := func(isEnabled bool) Schedule {
+		return Schedule{map[string]Event{"on": {"gbk", isEnabled}, "off": {"utf8", false}}, map[string]EventRun{"old": run}}
+	}
+	for want, damage := range map[string]func(primary, replica Schedule){
+		"":                           func(_, _ Schedule) {},
+		`db2 has changed from "gbk"`: func(_, r Schedule) { r.Events["on"] = Event{"utf8", false} },
+		"db2 has enabled = true":     func(_, r Schedule) { r.Events["on"] = Event{"gbk", true} },
+		"db1 has enabled = false":    func(p, _ Schedule) { p.Events["on"] = Event{"gbk", false} },
+		"does not run":               func(p, _ Schedule) { delete(p.Runs, "new") },
+		"another text":               func(p, _ Schedule) { p.Runs["x"] = EventRun{Event: "on"} },
+		"disabled event off has run": func(p, _ Schedule) { p.Runs["x"] = EventRun{Event: "off"} },
+		"was read-only":              func(p, _ Schedule) { p.Runs["x"] = EventRun{Event: "on", HasCorrectText: true, WasReadOnly: true} },
+		"that the primary lacks":     func(_, r Schedule) { r.Runs["x"] = run },
+	} {
+		primary, replica := schedule(true), schedule(false)
+		primary.Runs["new"] = run
+		damage(primary, replica)
+		expect(t, Events(schedule(true), map[string]Schedule{"db1": primary, "db2": replica}, "db1"), want)
+	}
+}

@@ -10,6 +10,23 @@ type Data struct {
 	Committed map[int64]bool  // the IDs of all writes that the server has
 	Balances  map[int64]int64 // by account; all begin at 0
 	Items     map[int64]int64 // values by item
+	Users     map[int64]int64 // stages by user
+}
+
+// AddAccountStatements adds the account statements whose effect the server has to Committed.
+func (d Data) AddAccountStatements(writes []Write) {
+	stages := map[int64]int64{}
+	for _, w := range writes {
+		if w.Kind == User && w.To == UserDropped {
+			stages[w.Row] = UserDropped // unless the user exists
+		}
+	}
+	maps.Copy(stages, d.Users)
+	for _, w := range writes {
+		if w.Kind == User && w.To <= stages[w.Row] {
+			d.Committed[w.ID] = true
+		}
+	}
 }
 
 // FindLost returns the acknowledged writes that the data lacks.

@@ -58,6 +58,7 @@ const LedgerTable = "ledger"
 // A LostReport is the output of `baton lost NAME -o json`.
 type LostReport struct {
 	Transactions []struct {
+		GTID         string `json:"gtid"`
 		Acknowledged string `json:"acknowledged"`
 		Changes      []struct {
 			Table string `json:"table"`

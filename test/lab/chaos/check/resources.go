@@ -48,3 +48,14 @@ func median(samples []Usage) Usage {
 	slices.Sort(descriptors)
 	return Usage{ResidentKiB: memory[len(samples)/2], Descriptors: descriptors[len(samples)/2]}
 }
+
+// minFreeMiB is half of the space that Baton leaves free when it copies binary logs.
+const minFreeMiB = 32
+
+// FreeSpace reports an agent's data_dir whose file system is nearly full.
+func FreeSpace(node string, freeMiB int) []Violation {
+	if freeMiB >= minFreeMiB {
+		return nil
+	}
+	return Violationf(FlatResources, "the data_dir of %s has only %d MiB of free space", node, freeMiB)
+}
