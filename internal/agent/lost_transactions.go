@@ -29,11 +29,13 @@ func (l *mainLoop) updateErrantState() {
 		m.Errant = l.node.Divergence.Errant
 	}
 	m.OutsideSource, m.StoppedApplier = l.node.OutsideSource, l.node.StoppedApplierIncarnation()
+	m.DiscardedRelayLog = l.node.DiscardedRelayLog()
 	if l.errantData != nil {
 		m.PrimaryEpoch = l.errantData.UpdateNodeState(&l.node, m.PrimaryEpoch)
 		m.Filters, m.HasFilters = l.node.Filters, !l.node.FiltersUnknown
 	}
 	if m.Errant.Equal(l.state.Errant) && m.PrimaryEpoch.Equal(l.state.PrimaryEpoch) && m.OutsideSource == l.state.OutsideSource &&
+		m.DiscardedRelayLog.At.Equal(l.state.DiscardedRelayLog.At) &&
 		m.StoppedApplier == l.state.StoppedApplier && m.HasFilters == l.state.HasFilters && slices.Equal(m.Filters, l.state.Filters) {
 		return
 	}

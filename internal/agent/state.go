@@ -29,6 +29,8 @@ type persistentState struct {
 	OutsideSource string `json:"outside_source,omitempty"`
 	// StoppedApplier identifies the server process whose applier an operator has stopped.
 	StoppedApplier string `json:"stopped_applier,omitempty"`
+	// DiscardedRelayLog holds transactions that the server has acknowledged and no longer has.
+	DiscardedRelayLog cluster.Position `json:"discarded_relay_log,omitzero"`
 	// Filters holds the server's replication and binary log filters, if HasFilters is true. The loss
 	// verdict needs them even if the server is down when the agent starts.
 	Filters    []string `json:"filters,omitempty"`

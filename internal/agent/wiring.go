@@ -34,7 +34,7 @@ func (a *Agent) newLoop(state persistentState) *mainLoop {
 	id := node.Identity{Self: c.Node, Agent: a.incarnation, Mode: c.Mode, Build: a.opts.Build, AgentURL: c.AgentURL(), HostNode: c.HostNode,
 		WantRealtime: c.Realtime, ExternalStore: c.Store.IsExternal(), HasPeerCertificates: a.peerLink != nil}
 	saved := node.SavedState{NewestEpoch: max(state.Epoch, c.Shared.Recovery.Generation.StartEpoch()), Errant: state.Errant,
-		OutsideSource: state.OutsideSource, StoppedApplier: state.StoppedApplier, Commits: state.PrimaryEpoch.Commits,
+		OutsideSource: state.OutsideSource, StoppedApplier: state.StoppedApplier, Commits: state.PrimaryEpoch.Commits, DiscardedRelayLog: state.DiscardedRelayLog,
 		Filters: state.Filters, FiltersUnknown: !state.HasFilters && !a.settings.Service && c.LocalNode().Role == cluster.DataRole}
 	l := &mainLoop{
 		node: node.New(id, nodeConfiguration(c), saved),

@@ -208,7 +208,7 @@ func (c *waitingCommit) discardOnlyCopy() {
 	}
 	execOn(c.t, c.lab, replica, "START REPLICA")
 	retryBatonUntilSuccess(c.t, c.lab, replica, "resume")
-	noError(c.t, waitStatus(c.ctx, c.lab, "the election waits", []string{replica}, func(st api.Status) error {
+	checkElectionWaits := func(st api.Status) error {
 		if st.Epoch > c.epoch && st.Primary != "" {
 			c.t.Fatalf("%s was elected without the acknowledged row", st.Primary)
 		}
@@ -216,12 +216,30 @@ func (c *waitingCommit) discardOnlyCopy() {
 			return errors.New(out)
 		}
 		return nil
-	}))
+	}
+	noError(c.t, waitStatus(c.ctx, c.lab, "the election waits", []string{replica}, checkElectionWaits))
+	c.restartAgentAndAwaitVote(replica)
+	noError(c.t, waitStatus(c.ctx, c.lab, "the election still waits", []string{replica}, checkElectionWaits))
 	_, err := c.lab.Faults.Heal(c.ctx)
 	noError(c.t, err)
 	for _, n := range c.lab.DataNodes() {
 		waitForQueryResult(c.t, c.lab, n, c.countSQL(), "1")
 	}
+}
+
+func (c *waitingCommit) restartAgentAndAwaitVote(node string) {
+	name := cluster.NodeName(node)
+	before, err := c.lab.Agents.Facts(c.ctx, node)
+	noError(c.t, err)
+	noError(c.t, c.lab.Agents.Stop(c.ctx, node))
+	noError(c.t, c.lab.Agents.Start(c.ctx, node))
+	waitForCondition(c.t, "the new agent has voted", func(ctx context.Context) error {
+		facts, err := c.lab.Agents.Facts(ctx, node)
+		if f := facts[name]; err == nil && (f.Agent == before[name].Agent || f.Promise == nil) {
+			err = errors.New("it has published no promise")
+		}
+		return err
+	})
 }
 
 // failOver injects the faults on the primary, waits for the next primary, and heals all faults.

@@ -1,6 +1,8 @@
 package verify
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/baton-db/baton/internal/api"
@@ -62,5 +64,18 @@ func TestOmissions_OutlastTheirCause(t *testing.T) {
 				f.Errorf("%s: WasFiltered is %t", name, got)
 			}
 		})
+	}
+}
+
+func TestOmissions_AreAssumedIfStateIsUnreadable(t *testing.T) {
+	dir := t.TempDir()
+	if s, err := loadState(dir); err != nil || s.WasFiltered {
+		t.Errorf("without a file: got %+v, %v", s, err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, stateFileName), []byte("{"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if s, err := loadState(dir); err == nil || !s.WasFiltered {
+		t.Errorf("with a damaged file: got %+v, %v", s, err)
 	}
 }

@@ -50,14 +50,15 @@ func (r *run) canResumeIn(s situation) bool {
 	return r.Checkpoint != nil && r.Epoch == s.epoch && r.Baseline == s.baseline && r.Result.Primary == s.primary
 }
 
-// loadState returns the saved state. Without one, the server counts as newly adopted.
+// loadState returns the saved state. Without one, the server counts as newly adopted. An unreadable
+// state may have recorded omitted changes.
 func loadState(dir string) (state, error) {
 	s := state{Runs: map[api.VerificationTrigger]*run{}}
 	if err := atomicfile.ReadJSON(filepath.Join(dir, stateFileName), &s); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			err = nil
 		}
-		return state{Pending: api.TriggerAdoption, Runs: map[api.VerificationTrigger]*run{}}, err
+		return state{Pending: api.TriggerAdoption, omissions: omissions{WasFiltered: err != nil}, Runs: map[api.VerificationTrigger]*run{}}, err
 	}
 	for _, r := range s.Runs {
 		if r.Result.Running {

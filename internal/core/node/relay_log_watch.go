@@ -51,3 +51,12 @@ func (w relayLogWatch) report() *cluster.Position {
 	}
 	return &w.discarded
 }
+
+// DiscardedRelayLog returns the acknowledged transactions that the server has discarded, or the zero
+// value. The caller must save them.
+func (n *Node) DiscardedRelayLog() cluster.Position {
+	if p := n.relayLog.report(); p != nil {
+		return *p
+	}
+	return cluster.Position{}
+}

@@ -204,6 +204,8 @@ type SavedState struct {
 	FiltersUnknown bool
 	// StoppedApplier is the result of Node.StoppedApplierIncarnation.
 	StoppedApplier string
+	// DiscardedRelayLog is the result of Node.DiscardedRelayLog.
+	DiscardedRelayLog cluster.Position
 }
 
 // New returns the state of a node whose agent has just started.
@@ -211,6 +213,7 @@ func New(id Identity, c Configuration, saved SavedState) Node {
 	n := Node{Identity: id, Configuration: c, Cache: NewClusterCache(), Conditions: Conditions{}}
 	n.Cache.NewestEpoch, n.Divergence.Errant, n.Commits.CommitWatch = saved.NewestEpoch, saved.Errant, saved.Commits
 	n.OutsideSource, n.Filters, n.FiltersUnknown = saved.OutsideSource, saved.Filters, saved.FiltersUnknown
+	n.relayLog = relayLogWatch{unapplied: saved.DiscardedRelayLog.At, discarded: saved.DiscardedRelayLog}
 	if saved.StoppedApplier != "" {
 		n.applier = applierStopTracker{state: applierStoppedByOperator, incarnation: saved.StoppedApplier}
 	}
