@@ -73,7 +73,7 @@ func (r *run) checkDegradedCluster(ctx context.Context) {
 func (r *run) compareTables(ctx context.Context, primary string) (found []check.Violation, err error) {
 	sums := map[string]check.Checksums{}
 	for _, node := range r.lab.DataNodes() {
-		if sums[node], err = readChecksums(ctx, r.lab, node); err != nil {
+		if sums[node], err = readChecksums(ctx, r.lab, node, r.usersInDoubt()); err != nil {
 			return nil, fmt.Errorf("read the tables of %s: %w", node, err)
 		}
 	}

@@ -70,7 +70,7 @@ func observeServer(ctx context.Context, l *lab.Lab, node string) (s check.Server
 
 const columnsQuery = "SELECT table_name, column_name FROM information_schema.columns WHERE table_schema = 'app' ORDER BY ordinal_position"
 
-func readChecksums(ctx context.Context, l *lab.Lab, node string) (check.Checksums, error) {
+func readChecksums(ctx context.Context, l *lab.Lab, node string, omittedUsers []string) (check.Checksums, error) {
 	db := l.Servers.OpenWithTimeout(node, queryTimeout)
 	defer db.Close()
 	columns, err := queryRows(ctx, db, columnsQuery)
@@ -89,7 +89,7 @@ func readChecksums(ctx context.Context, l *lab.Lab, node string) (check.Checksum
 		sums[table] += fmt.Sprint(sum)
 	}
 	users, err := queryRows(ctx, db, usersQuery)
-	sums["mysql.user"] = fmt.Sprint(users)
+	sums["mysql.user"] = fmt.Sprint(slices.DeleteFunc(users, func(row []string) bool { return slices.Contains(omittedUsers, row[0]) }))
 	return sums, err
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab/chaos/check"
 )
 
@@ -54,4 +55,18 @@ func changeUsers(ctx context.Context, r *run, _ string) (func() error, error) {
 		}
 	})
 	return func() error { cancel(); admin.Wait(); return db.Close() }, nil
+}
+
+// usersInDoubt returns the numbers of the users that may differ between the servers. Only MySQL 8 and
+// later change the grant tables and the binary log atomically.
+func (r *run) usersInDoubt() (users []string) {
+	if r.lab.Flavor == flavor.MySQL && !flavor.IsMySQL57(r.lab.Version) {
+		return nil
+	}
+	for _, w := range r.clients.records() {
+		if w.Kind == check.User && w.Outcome == check.Unknown {
+			users = append(users, fmt.Sprint(w.Row))
+		}
+	}
+	return users
 }
