@@ -41,6 +41,8 @@ func (d *DataDirs) createDisks(ctx context.Context) error {
 		size := int64(stateDiskSize)
 		if one == d.disk(node) {
 			size = diskSize
+		} else if d.HostedWitness { // it has its own store member
+			size *= 2
 		}
 		return RunSteps(
 			func() error { return os.MkdirAll(one.MountPoint, 0o750) },
