@@ -27,7 +27,10 @@ var workerReports = []workerReport{
 	{name: "check-breached", set: func(n *node.Node, problem string, _ cluster.NodeName) {
 		n.UpdateResourceChecks(whileReported(problem, []cluster.CheckBreach{{Check: "cpu", Detail: problem}}), problem)
 	}},
-	{name: "disk-unfit", set: func(n *node.Node, problem string, _ cluster.NodeName) { n.SetDiskUnfit(problem) }},
+	{name: "disk-unfit", set: func(n *node.Node, problem string, _ cluster.NodeName) {
+		n.SetDiskUnfit(problem)
+		n.SetStorage(whileReported(problem, cluster.StorageFact{IsWriteLate: true, IsStalled: true}))
+	}},
 	{name: "server-in-container", set: func(n *node.Node, problem string, _ cluster.NodeName) {
 		n.SetIsolation(cluster.Isolation{Network: problem, Data: problem})
 	}},
