@@ -41,14 +41,16 @@ func (a *ackStatements) prepare(ctx context.Context, l *Connection, prefix strin
 	if *a = (ackStatements{prefix: prefix}); prefix == "" {
 		return nil
 	}
+	var batch string
 	for _, s := range []ackStatement{stopWaitingStatement, trialStatement} {
-		if err := l.Exec(ctx, "PREPARE "+s.name+" FROM "+Quote(fmt.Sprintf(s.format, prefix))); IsConnectionBroken(err) {
-			return fmt.Errorf("prepare the statement that turns semi-sync off: %w", err)
-		} else if err != nil {
-			return nil
-		}
+		batch += "PREPARE " + s.name + " FROM " + Quote(fmt.Sprintf(s.format, prefix)) + ";"
 	}
-	a.preparedOn = l
+	switch err := l.Exec(ctx, batch); {
+	case err == nil:
+		a.preparedOn = l
+	case IsConnectionBroken(err):
+		return fmt.Errorf("prepare the statement that turns semi-sync off: %w", err)
+	}
 	return nil
 }
 
