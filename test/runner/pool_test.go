@@ -110,3 +110,24 @@ func TestRotation_AdvancesWithEachCommit(t *testing.T) {
 		}
 	}
 }
+
+func TestSchedule_AddsFourthJobOnlyIfAllAreLight(t *testing.T) {
+	light, busy := poolJob{slots: 1, expected: time.Minute, cpu: time.Second}, poolJob{slots: 1, expected: time.Minute, cpu: time.Minute}
+	for _, tt := range []struct {
+		jobs []poolJob
+		want time.Duration
+	}{
+		{[]poolJob{light, light, light, light}, time.Minute},
+		{[]poolJob{light, light, light, light, light}, 2 * time.Minute},
+		{[]poolJob{busy, light, light, light}, 2 * time.Minute},
+		{[]poolJob{light, light, light, busy}, 2 * time.Minute},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			schedule(tt.jobs, 3, func(j poolJob) { <-time.After(j.expected) })
+			if got := time.Since(start); got != tt.want {
+				t.Errorf("%#v took %s, want %s", tt.jobs, got, tt.want)
+			}
+		})
+	}
+}

@@ -161,7 +161,11 @@ type poolJob struct {
 	tests    []poolTest
 	slots    int
 	expected time.Duration
+	cpu      time.Duration // 0 if it was not measured
 }
+
+// isLight reports whether the job mostly waits.
+func (j poolJob) isLight() bool { return j.slots == 1 && j.cpu > 0 && j.cpu <= j.expected*55/100 }
 
 // timeout allows for a slow machine, and for the time that lab tests reserve for their cleanup.
 func (j poolJob) timeout() time.Duration { return 6*time.Minute + 4*j.expected }
@@ -185,6 +189,7 @@ func planPool(tests []poolTest, times map[string]usage, slots int) []poolJob {
 		}
 		j := &jobs[jobOfGroup[group]]
 		j.tests, j.expected, j.slots = append(j.tests, t), j.expected+t.expectedTime(times), max(j.slots, t.neededSlots(slots))
+		j.cpu += times[t.id()].cpu
 	}
 	slices.SortFunc(jobs, func(a, b poolJob) int {
 		return cmp.Or(cmp.Compare(b.slots, a.slots), cmp.Compare(b.expected, a.expected), cmp.Compare(a.String(), b.String()))
@@ -193,19 +198,28 @@ func planPool(tests []poolTest, times map[string]usage, slots int) []poolJob {
 }
 
 // schedule calls run once for each job. It always starts the first job that fits into the free slots.
+// While all jobs are light, four of them share three slots.
 func schedule(jobs []poolJob, slots int, run func(poolJob)) {
-	waiting, free, released := slices.Clone(jobs), slots, make(chan int)
+	waiting, free, notLight, ended := slices.Clone(jobs), slots, 0, make(chan poolJob)
 	for len(waiting) > 0 || free < slots {
 		i := slices.IndexFunc(waiting, func(j poolJob) bool { return j.slots <= free })
+		if i < 0 && notLight == 0 && free+slots/3 > 0 && len(waiting) > 0 && waiting[0].slots == 1 {
+			i = slices.IndexFunc(waiting, poolJob.isLight)
+		}
 		if i < 0 {
-			free += <-released
+			j := <-ended
+			if free += j.slots; !j.isLight() {
+				notLight--
+			}
 			continue
 		}
 		j := waiting[i]
-		waiting, free = slices.Delete(waiting, i, i+1), free-j.slots
+		if waiting, free = slices.Delete(waiting, i, i+1), free-j.slots; !j.isLight() {
+			notLight++
+		}
 		go func() {
 			run(j)
-			released <- j.slots
+			ended <- j
 		}()
 	}
 }
