@@ -105,7 +105,6 @@ suite_system() {
 	fi
 	{
 		renice -n 4 -p "$BASHPID" >/dev/null
-		step 'lint' run_make lint
 		step 'long simulations and packages without goroutines' integration_tests plain parallel
 		prepare_labs
 	} >&2 | {
@@ -114,7 +113,11 @@ suite_system() {
 		step 'BGP and packaging' integration_tests plain serial
 	}
 	build_deb
-	build_arm64 >&2 | step 'pool' pool
+	{
+		renice -n 19 -p "$BASHPID" >/dev/null
+		step 'lint' run_make lint
+		build_arm64
+	} >&2 | step 'pool' pool
 	scripts/report-missing-servers.sh
 }
 
