@@ -244,6 +244,12 @@ func (p *pendingWrite) isDone() bool {
 // diagnoseStuckWrite finds out why a probe write has not finished: the commit is waiting for a
 // semi-sync acknowledgement, it is waiting for a lock, or the server cannot write.
 func (s *Server) diagnoseStuckWrite(ctx context.Context, began time.Time, w *writeProbe, p *pendingWrite) db.ProbeResult {
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < deadline.Sub(began)/10 {
+		// The agent itself was delayed. A query without time to complete would prove nothing about the server.
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), deadline.Sub(began)*3/10)
+		defer cancel()
+	}
 	thread := w.connectionIDOf(p)
 	if thread == 0 {
 		// The write has not even connected. Cancel it, so that the next probe starts again.
