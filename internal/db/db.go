@@ -45,7 +45,7 @@ type Server interface {
 
 	// StopWaitingForAcks turns source semi-sync off, which confirms all waiting commits to their
 	// clients. It works whatever locks they hold, if Observe has succeeded before they began to wait.
-	// The caller must first close its Session.
+	// It needs Config.PrepareAckRelease, and the caller must first close its Session.
 	StopWaitingForAcks(ctx context.Context) error
 	// CheckCanStopWaitingForAcks returns an error if StopWaitingForAcks would fail. It changes nothing.
 	CheckCanStopWaitingForAcks(ctx context.Context) error

@@ -90,7 +90,7 @@ func (h *Host) initDatabaseServer() error {
 		return err
 	}
 	server, err := driver.Open(db.Config{
-		Socket: own.Socket, ExtraPort: own.ExtraPort, TLS: h.opts.ServerTLS,
+		Socket: own.Socket, ExtraPort: own.ExtraPort, TLS: h.opts.ServerTLS, PrepareAckRelease: !h.observeOnly,
 		Passwords: func() (agent, writer string) {
 			now := h.opts.ActiveConfig().Passwords
 			return now.Agent.Reveal(), now.Writer.Reveal()

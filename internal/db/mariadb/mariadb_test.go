@@ -17,7 +17,7 @@ var driver = dbtest.Driver{
 	Flavor: flavor.MariaDB,
 	Open: func(s *dbtest.Server, agent, prober db.Account,
 		nodeOf func(string, int) (cluster.NodeName, bool)) (db.Server, error) {
-		return mariadb.Open(db.Config{Socket: s.Socket, Agent: agent, Writer: prober, NodeOf: nodeOf})
+		return mariadb.Open(db.Config{Socket: s.Socket, Agent: agent, Writer: prober, NodeOf: nodeOf, PrepareAckRelease: true})
 	},
 	Accounts: func(agent, prober, replication db.Account) []string {
 		return mariadb.LeastPrivilegeSQL(db.Accounts{Agent: agent, Probe: prober,

@@ -19,7 +19,7 @@ var driver = dbtest.Driver{
 	Flavor: flavor.MySQL,
 	Open: func(s *dbtest.Server, agent, prober db.Account,
 		nodeOf func(string, int) (cluster.NodeName, bool)) (db.Server, error) {
-		return mysql.Open(db.Config{Socket: s.Socket, Agent: agent, Writer: prober, NodeOf: nodeOf})
+		return mysql.Open(db.Config{Socket: s.Socket, Agent: agent, Writer: prober, NodeOf: nodeOf, PrepareAckRelease: true})
 	},
 	Accounts: func(agent, prober, replication db.Account) []string {
 		return mysql.LeastPrivilegeSQL(db.Accounts{Agent: agent, Probe: prober,

@@ -38,8 +38,10 @@ func (s *Server) RunObservation(ctx context.Context, read func(context.Context, 
 			return err
 		}
 		o = s.buildObservation(id, sample)
-		if err := s.ackStatements.prepare(ctx, l, sample.SourceVariablePrefix); err != nil {
-			return err
+		if s.PrepareAckRelease {
+			if err := s.ackStatements.prepare(ctx, l, sample.SourceVariablePrefix); err != nil {
+				return err
+			}
 		}
 		if o.Server.Marker, err = s.observeEpochMarker(ctx, l, o.Server); err != nil {
 			return err
