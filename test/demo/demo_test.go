@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -50,6 +51,9 @@ func TestDemo_RefusesFullDisk(t *testing.T) {
 }
 
 func TestDemo_SignalLeavesNothing(t *testing.T) {
+	if signal.Ignored(syscall.SIGHUP) { // under nohup: a child inherits an ignored signal, but no handler
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
 	for mode, signal := range map[string]syscall.Signal{"netns": syscall.SIGINT, "userns": syscall.SIGTERM, "loopback": syscall.SIGHUP} {
 		t.Run(mode, func(t *testing.T) {
 			restriction := unrestricted
