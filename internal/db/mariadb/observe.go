@@ -17,6 +17,17 @@ type gtidCache struct {
 	executed              gtid.Set
 
 	binlogStart binlogStartCache
+	incarnation string // the server process that the other fields describe
+}
+
+// clearCacheAfterRestart is needed because a reclone or a restore replaces the binary logs, while
+// gtid_binlog_state may continue.
+func (s *Server) clearCacheAfterRestart(incarnation string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.cache.incarnation != incarnation {
+		s.cache = gtidCache{incarnation: incarnation}
+	}
 }
 
 // observeSQL reads the server's state in one round trip.
@@ -42,6 +53,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 	v := results[0][0]
 	r := parseReplicaStatus(results[1])
 	semi := sqlbase.ParseVariables(results[2])
+	s.clearCacheAfterRestart(id.Incarnation)
 	executed, err := s.parseExecutedGTIDs(ctx, l, v["state"], v["pos"])
 	if err != nil {
 		return sqlbase.ObservationSample{}, err

@@ -2,6 +2,7 @@ package mariadb_test
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"testing"
 	"time"
@@ -49,4 +50,32 @@ func TestObserve_SucceedsWhileCommitsHoldBinlogLock(t *testing.T) {
 	if err != nil || o.Server.SemiSyncSource.Waiting == 0 || !o.Server.Executed.Contains(o.History.Logged) {
 		t.Errorf("observed %+v, %v", o.Server, err)
 	}
+}
+
+// After a reclone or a restore, gtid_binlog_state continues, although the binary logs are new.
+func TestObserve_NoticesNewBinlogsAfterRestart(t *testing.T) {
+	t.Parallel()
+	s := dbtest.Start(t, dbtest.Options{})
+	agent, prober := db.Account{User: "baton", Password: "a"}, db.Account{User: "baton_probe", Password: "p"}
+	s.ExecUnlogged(t, driver.Accounts(agent, prober, db.Account{User: "r", Password: "r"})...)
+	server, err := driver.Open(s, agent, prober, func(string, int) (cluster.NodeName, bool) { return "", false })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	waitForExecuted := func(want string) {
+		t.Helper()
+		var o db.Observation
+		dbtest.WaitUntil(t, func() bool {
+			o, err = server.Observe(t.Context())
+			return o.Server.Executed.String() == want
+		}, func() string { return fmt.Sprintf("got %s, %v; want %s", o.Server.Executed, err, want) })
+	}
+	s.Exec(t, "CREATE DATABASE app")
+	waitForExecuted("0-1-1")
+
+	s.Stop(t)
+	s.StartProcess(t)
+	s.Exec(t, "RESET MASTER", "SET GLOBAL gtid_binlog_state = '0-1-12'", "SET GLOBAL gtid_slave_pos = '0-1-12'")
+	waitForExecuted("0-*-12,0-1-12")
 }
