@@ -14,13 +14,22 @@ import (
 // conditionPollInterval is how often the lab checks a condition that it waits for.
 const conditionPollInterval = 50 * time.Millisecond
 
+// maxPollPause limits how late a slow check notices its condition.
+const maxPollPause = 500 * time.Millisecond
+
+// pollPause returns the pause after a failed check. A check that starts a program takes longer than
+// the poll interval, so without a pause it would occupy a CPU during the whole wait.
+func pollPause(checkTime, waited time.Duration) time.Duration {
+	return max(conditionPollInterval-checkTime, min(4*checkTime, waited/4, maxPollPause))
+}
+
 // WaitUntil polls check until it returns nil. If ctx ends first, the returned error includes the
 // last error from check.
 func WaitUntil(ctx context.Context, what string, check func(context.Context) error) error {
-	tick := time.NewTicker(conditionPollInterval)
-	defer tick.Stop()
+	start := time.Now()
 	last := errors.New("the context ended before the first check completed")
 	for {
+		checkStart := time.Now()
 		err := check(ctx)
 		if err == nil {
 			return nil
@@ -29,7 +38,7 @@ func WaitUntil(ctx context.Context, what string, check func(context.Context) err
 			last = err
 		}
 		select {
-		case <-tick.C:
+		case <-time.After(pollPause(time.Since(checkStart), time.Since(start))):
 		case <-ctx.Done():
 			return fmt.Errorf("wait until %s: %w; last error: %w", what, context.Cause(ctx), last)
 		}
