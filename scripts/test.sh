@@ -75,7 +75,6 @@ pool() {
 prepare_labs() {
 	step 'systemd images' "$go" run ./test/systemd/run image bookworm trixie containers
 	step 'released versions' runner build-releases
-	step 'browser packages' scripts/browser.sh install
 }
 
 build_deb() { step 'deb package' run_make packages ARCHES=amd64 PACKAGERS=deb; }
@@ -97,12 +96,22 @@ suite_basic() {
 suite_system() {
 	[[ -z ${ONLY:-} ]] || runner pool -list "$ONLY" || exit
 	prepare test-system
+	step 'browser packages' scripts/browser.sh install
 	if [[ -n ${ONLY:-} ]]; then
 		prepare_labs
 		build_deb
 		step 'pool' pool "$ONLY"
 		return
 	fi
+	{
+		renice -n 19 -p "$BASHPID" >/dev/null
+		step 'lint' run_make lint
+		build_arm64
+	} >&2 | system_tests
+	scripts/report-missing-servers.sh
+}
+
+system_tests() {
 	{
 		renice -n 4 -p "$BASHPID" >/dev/null
 		step 'long simulations and packages without goroutines' integration_tests plain parallel
@@ -113,12 +122,7 @@ suite_system() {
 		step 'BGP and packaging' integration_tests plain serial
 	}
 	build_deb
-	{
-		renice -n 19 -p "$BASHPID" >/dev/null
-		step 'lint' run_make lint
-		build_arm64
-	} >&2 | step 'pool' pool
-	scripts/report-missing-servers.sh
+	step 'pool' pool
 }
 
 suite_layouts() { ONLY='TestLayouts_.* TestFirewalls_.*' suite_system; }
