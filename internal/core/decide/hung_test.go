@@ -2,6 +2,7 @@ package decide
 
 import (
 	"testing"
+	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 )
@@ -38,6 +39,14 @@ func TestFailover_KillsPrimaryOnlyIfThatCanRestoreWrites(t *testing.T) {
 	stuck, deadlocked := fails(cluster.PrimaryDiskStuck), fails(cluster.PrimaryCannotWrite)
 	stalled := func(f *cluster.Fact) { f.Server.Storage.IsStalled = true }
 	noReplicas := func(w *World) { editFact("db2", serverDown)(w); editFact("db3", serverDown)(w) }
+	probesFail := func(factAge time.Duration) func(*World) {
+		return func(w *World) {
+			editFact("db3", serverDown)(w)
+			withFactAge("db2", factAge)(w)
+			withView("db1", cluster.HealthSuspect, "db2")(w)
+			w.Views["db1"].Value.Nodes["db2"] = cluster.NodeView{Port: cluster.HealthResult{State: cluster.HealthSuspect}}
+		}
+	}
 	emptyAckSet := func(w *World) { w.Record.Quorums[len(w.Record.Quorums)-1].Members = nil }
 	for name, tt := range map[string]struct {
 		world World
@@ -47,6 +56,8 @@ func TestFailover_KillsPrimaryOnlyIfThatCanRestoreWrites(t *testing.T) {
 		"all disks stall":               {newWorld(deadlocked, editFact("db2", stalled), editFact("db3", stalled)), cluster.NoEligibleCandidate},
 		"a restart repairs no disk":     {newWorld(stuck, noReplicas, emptyAckSet), cluster.NoEligibleCandidate},
 		"a restart ends a deadlock":     {newWorld(deadlocked, noReplicas, emptyAckSet), cluster.PrimaryCannotWrite},
+		"the replica has just failed":   {newWorld(deadlocked, probesFail(newWorld().maxFactAge())), cluster.NoEligibleCandidate},
+		"only a probe fails":            {newWorld(deadlocked, probesFail(0)), cluster.PrimaryCannotWrite},
 		"the election would lack votes": {newWorld(deadlocked, noReplicas), cluster.NoEligibleCandidate},
 	} {
 		t.Run(name, func(t *testing.T) {

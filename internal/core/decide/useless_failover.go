@@ -22,11 +22,11 @@ func checkFailoverCanHelp(w World, f primaryFailure, now cluster.Instant) Outcom
 		switch {
 		case n.Name != p && w.fact(n.Name).Server.Storage.IsStalled && w.isFactFresh(n.Name, now, w.maxFactAge()):
 			stalled = append(stalled, n.Name)
-		case w.canTakeOver(n, p, now):
+		case w.canTakeOver(n, p, now) && !w.mayHaveJustFailed(n.Name, now):
 			return Outcome{}
 		}
 	}
-	liveMembers := slices.DeleteFunc(slices.Clone(q.Members), func(m cluster.NodeName) bool { return !w.isAlive(m, now) })
+	liveMembers := slices.DeleteFunc(slices.Clone(q.Members), func(m cluster.NodeName) bool { return !w.isAlive(m, now) || w.mayHaveJustFailed(m, now) })
 	lacksVotes := len(q.Members) > 0 && len(liveMembers) < q.RequiredVoteCount() // see quorumsAdjustedForRestarts
 
 	var why *cluster.Message
@@ -39,6 +39,13 @@ func checkFailoverCanHelp(w World, f primaryFailure, now cluster.Instant) Outcom
 		return Outcome{}
 	}
 	return noChangeWithMessage(cluster.NoEligibleCandidate, why).withWakeupTime(w.Lease.ExpiresAt(w.Settings))
+}
+
+// mayHaveJustFailed reports whether a probe of n's port fails, and n has not reported recently. The loss
+// of a replica can make the primary hang before the replica's last report expires.
+func (w World) mayHaveJustFailed(n cluster.NodeName, now cluster.Instant) bool {
+	failing := w.nodesWithMatchingProbeResult(n, now, func(v cluster.NodeView) bool { return isCheckFailing(v.Port) })
+	return len(failing) > 0 && !w.isFactFresh(n, now, w.Settings.HangTimeout/2)
 }
 
 // maxRestartWait is how long an election waits if isHungPrimaryNeededAsReplica is true.
