@@ -36,7 +36,7 @@ type Config struct {
 	// ReportedGTIDs is optional. It returns GTIDs that the server may no longer have, and beyond which
 	// SkipSequenceNumbers must continue.
 	ReportedGTIDs func() gtid.Set
-	// PrepareAckRelease makes Observe prepare the statements of Server.StopWaitingForAcks.
+	// PrepareAckRelease makes Observe prepare the statements of Server.StopWaitingForAcks, and MariaDB's thread pool.
 	PrepareAckRelease bool
 	// PausedSchedulerFile is optional. The file exists while the driver has stopped the event scheduler, so
 	// that the next agent can start the scheduler again.

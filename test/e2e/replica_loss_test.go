@@ -4,10 +4,13 @@ package e2e_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"strings"
 	"testing"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -108,4 +111,30 @@ func testSharedStorageStallKillsNoServer(t *testing.T, l *lab.Lab) {
 		}
 		return nil
 	}))
+}
+
+// Commits that wait for an acknowledgement keep their threads, so the agent's statements queue behind those of the clients.
+func TestReplicaLoss_KeepsPrimaryWithThreadPool(t *testing.T) {
+	t.Parallel()
+	l := startLab(t, lab.Options{Defaults: true, Servers: 2, Witness: true, Settings: []string{"thread_handling=pool-of-threads", "thread_pool_size=2"}})
+	waitSteady(t, l)
+	primary := currentPrimary(t, l)
+	execOn(t, l, primary, "CREATE TABLE app.pooled (id SERIAL)")
+	defer requireSamePrimary(t, l, primary)()
+	clients := make([]*sql.DB, 100)
+	for i := range clients {
+		clients[i] = l.Servers.OpenWithTimeout(primary, waitLimit)
+		defer clients[i].Close()
+		clients[i].SetMaxIdleConns(1)
+		noError(t, clients[i].PingContext(testContext(t)))
+	}
+	mustInjectFault(t, l, "partition", replicaNames(l, primary)[0])
+	var commits errgroup.Group
+	for _, client := range clients {
+		commits.Go(func() error {
+			_, err := client.ExecContext(testContext(t), "INSERT INTO app.pooled VALUES ()")
+			return err
+		})
+	}
+	noError(t, commits.Wait())
 }

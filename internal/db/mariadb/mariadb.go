@@ -18,6 +18,8 @@ import (
 type Server struct {
 	*sqlbase.Server
 
+	threadPoolPreparedOn *sqlbase.Connection // used only while holding StatusConn
+
 	mu        sync.Mutex // guards the fields below
 	cache     gtidCache
 	relayScan relayScan

@@ -35,7 +35,7 @@ const observeSQL = `SELECT @@global.read_only AS read_only, @@global.server_id A
 	@@global.gtid_binlog_state AS state, @@global.gtid_slave_pos AS pos, @@global.log_bin_index AS log_index,
 	@@global.rpl_semi_sync_master_enabled AS source_semi, @@global.rpl_semi_sync_slave_enabled AS replica_semi,
 	@@global.rpl_semi_sync_master_timeout AS semi_timeout, @@global.rpl_semi_sync_master_wait_point AS semi_point,
-	@@global.rpl_semi_sync_master_wait_no_slave AS semi_alone,
+	@@global.rpl_semi_sync_master_wait_no_slave AS semi_alone, @@global.thread_handling = 'pool-of-threads' AS thread_pool,
 	@@global.sync_binlog = 1 AND @@global.innodb_flush_log_at_trx_commit = 3 AS durable;
 	` + showReplicaStatusSQL + `;
 	SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync%'`
@@ -53,6 +53,11 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 	v := results[0][0]
 	r := parseReplicaStatus(results[1])
 	semi := sqlbase.ParseVariables(results[2])
+	if sqlbase.IsOn(v["source_semi"]) && sqlbase.IsOn(v["thread_pool"]) {
+		if err := s.prepareThreadPool(ctx, l); err != nil {
+			return sqlbase.ObservationSample{}, err
+		}
+	}
 	s.clearCacheAfterRestart(id.Incarnation)
 	executed, err := s.parseExecutedGTIDs(ctx, l, v["state"], v["pos"])
 	if err != nil {
