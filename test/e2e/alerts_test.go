@@ -174,7 +174,6 @@ func (w *labPrometheus) serveFakePrimary() {
 		}
 	})}
 	go server.Serve(l) // nolint:errcheck // returns when the server is closed
-	go server.Serve(l) //nolint:errcheck // until it is closed
 	w.t.Cleanup(func() { _ = server.Close() })
 }
 

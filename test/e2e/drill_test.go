@@ -238,7 +238,6 @@ func serveAppHealthPage(t *testing.T, l *lab.Lab) string {
 		}
 	})}
 	go server.Serve(listener) // nolint:errcheck // returns when the test ends
-	go server.Serve(listener) //nolint:errcheck // it ends with the test
 	t.Cleanup(func() { _ = server.Close() })
 	return "http://" + at + "/health"
 }

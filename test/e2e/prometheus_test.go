@@ -54,7 +54,6 @@ func TestPrometheusHealthCheck_QueriesRealServer(t *testing.T) {
 	}
 
 	go io.Copy(io.Discard, logs) // nolint:errcheck // returns when Prometheus exits
-	go io.Copy(io.Discard, logs) //nolint:errcheck // until it ends
 	if url == "" {
 		t.Fatal("prometheus did not log its listen address")
 	}
