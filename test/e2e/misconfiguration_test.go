@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -77,6 +78,8 @@ func TestChangedAgentPassword_CausesNoFailover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	caller, replicaCheck := anonymousCaller(t, l), agentURL(l, "http", replicaNames(l, primary)[0])+"/replica"
+	caller.awaitStatus(t, replicaCheck, http.StatusOK)
 	alterUser(t, l, primary, "baton", "IDENTIFIED BY 'another-1'")
 	for _, n := range l.DataNodes() {
 		err := lab.WaitUntil(ctx, n+" rejects the login of its agent", func(context.Context) error {
@@ -103,7 +106,10 @@ func TestChangedAgentPassword_CausesNoFailover(t *testing.T) {
 		t.Fatal(err)
 	}
 	assertSafetyGuarantees(t, v)
+	caller.expectResponse(t, replicaCheck, "", http.StatusServiceUnavailable, "")
+	caller.awaitStatus(t, agentURL(l, "http", primary)+"/primary", http.StatusOK)
 	alterUser(t, l, primary, "baton", "IDENTIFIED BY '"+l.Secrets.Agent+"'")
+	caller.awaitStatus(t, replicaCheck, http.StatusOK)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}

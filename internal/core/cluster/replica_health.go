@@ -15,6 +15,8 @@ type ReplicaObservation struct {
 	IsGateClosed  bool
 	HoldReason    string
 	Errant        string
+	// IsLoginRefused is true if the agent cannot log in, so that the other values may be outdated.
+	IsLoginRefused bool
 
 	Primary NodeName
 	// IsPrimaryChanging is true during a failover or switchover, when replicas stop briefly to change
@@ -73,6 +75,8 @@ func (o ReplicaObservation) WhyUnusable() string {
 		return "its agent does not respond"
 	case o.Server != ServerUp:
 		return "the server is " + cmp.Or(string(o.Server), "not known")
+	case o.IsLoginRefused:
+		return "the state of the server is unknown, because it refuses the agent's login"
 	case o.HoldReason != "":
 		return "the node is held: " + o.HoldReason
 	case o.Errant != "":

@@ -73,7 +73,7 @@ func observeReplica(node cluster.NodeName, fact cluster.Fact, gate GateMode, in 
 	r, srv := in.Record, fact.Server
 	return cluster.ReplicaObservation{Server: srv.State, ReadOnly: srv.ReadOnly, IsGateClosed: IsGateClosedToReaders(fact.Mode, gate),
 		HoldReason: fact.HoldReason, Errant: fact.Errant.String(), Primary: r.Primary, IsPrimaryChanging: r.Phase != cluster.PhaseSteady,
-		HasValidSource: in.Settings.IsValidSource(node, srv.Replica.Source, r.Primary), Replica: srv.Replica}
+		HasValidSource: in.Settings.IsValidSource(node, srv.Replica.Source, r.Primary), Replica: srv.Replica, IsLoginRefused: srv.LoginError != ""}
 }
 
 // IsGateClosedToReaders reports whether the gate of a replica is in any state other than those that
