@@ -34,7 +34,7 @@ func (s *session) ApplyOutOfOrder(ctx context.Context, want gtid.Set, progress f
 			return err
 		}
 		err := s.waitUntilApplied(ctx, want, progress)
-		return errors.Join(err, s.Exec(ctx, "SET GLOBAL gtid_strict_mode = 1"))
+		return errors.Join(err, s.server.RestoreSetting(ctx, s.Conn, "gtid_strict_mode", "1"))
 	})
 }
 

@@ -67,7 +67,7 @@ func (s *Server) DumpBufferPool(ctx context.Context, percent int) (file string, 
 		return "", fmt.Errorf("set innodb_buffer_pool_dump_pct: %w", err)
 	}
 	defer func() {
-		err = errors.Join(err, l.Exec(ctx, "SET GLOBAL innodb_buffer_pool_dump_pct = "+previousPct))
+		err = errors.Join(err, s.RestoreSetting(ctx, l, "innodb_buffer_pool_dump_pct", previousPct))
 	}()
 	if err := l.Exec(ctx, "SET GLOBAL innodb_buffer_pool_dump_now = ON"); err != nil {
 		return "", fmt.Errorf("start the buffer pool dump: %w", err)
