@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // ValueKind is the type of a configuration value.
@@ -188,13 +189,14 @@ func keyDefinitionPath(path string) string {
 // keyTable maps key paths to their definitions.
 type keyTable map[string]Key
 
-func newKeyTable() keyTable {
+// sharedKeyTable returns the table of all keys. Callers must not change it.
+var sharedKeyTable = sync.OnceValue(func() keyTable {
 	t := make(keyTable)
 	for _, k := range Keys() {
 		t[k.Path] = k
 	}
 	return t
-}
+})
 
 func (t keyTable) lookup(path string) (Key, bool) {
 	k, ok := t[keyDefinitionPath(path)]

@@ -88,7 +88,7 @@ func Parse(file string, content []byte) (*Config, Findings) {
 
 // load parses a file, merges the cluster settings into it and validates the result.
 func load(file, dir string, content []byte, s Shared) *loader {
-	l := &loader{file: file, cfg: &Config{File: file, Shared: s, dir: dir, lines: map[string]int{}}, table: newKeyTable(),
+	l := &loader{file: file, cfg: &Config{File: file, Shared: s, dir: dir, lines: map[string]int{}}, table: sharedKeyTable(),
 		invalidPaths: map[string]bool{}, emptyPaths: map[string]bool{}}
 	if root := l.parseDocument(content); root != nil {
 		if over := l.parseClusterSettings(s); over != nil {

@@ -23,7 +23,7 @@ func (c *Config) Lookup(path string) (rows []KeyValueRow, isSingleKey bool, err 
 	if len(rows) > 0 {
 		return rows, false, nil
 	}
-	if newKeyTable()[path].Kind == BlockList && c.isKeyRelevant(path) {
+	if sharedKeyTable()[path].Kind == BlockList && c.isKeyRelevant(path) {
 		return []KeyValueRow{}, false, nil
 	}
 	remedy := "`baton config show` lists the keys"

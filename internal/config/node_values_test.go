@@ -37,7 +37,7 @@ func TestAdaptToNode_ReplacesOnlyTheNodesOwnValues(t *testing.T) {
 }
 
 func TestNodeSpecificKeys_ExistAndMayDifferBetweenNodes(t *testing.T) {
-	table := newKeyTable()
+	table := sharedKeyTable()
 	for path := range nodeSpecificKeys {
 		if key, exists := table[path]; !exists || key.SameOnAllNodes {
 			t.Errorf("%s is not a key that may differ between nodes", path)

@@ -99,7 +99,7 @@ func Reload(old, new *Config) (next *Config, applied, refused []Change) {
 		}
 	}
 
-	l := &loader{file: new.File, cfg: next.WithLostNodes(), table: newKeyTable()}
+	l := &loader{file: new.File, cfg: next.WithLostNodes(), table: sharedKeyTable()}
 	if l.validate(); len(l.findings.Errors()) > 0 {
 		return old, nil, markChangesRefused(Diff(old, new), "conflicts with settings that cannot be reloaded: "+
 			l.findings.Errors()[0].String())

@@ -67,7 +67,7 @@ func profileDefaults(p Profile, lease time.Duration, externalStore bool) *Config
 	if externalStore {
 		c.Store.Endpoints = []string{"external"}
 	}
-	(&loader{cfg: c, table: newKeyTable()}).applyDefaults()
+	(&loader{cfg: c, table: sharedKeyTable()}).applyDefaults()
 	return c
 }
 

@@ -24,7 +24,7 @@ func (k Key) isFreeText() bool {
 // ShareableRows is like KeyValueRows, but withholds free text, in which a secret cannot be
 // recognized. Of a command, it keeps the program.
 func (c *Config) ShareableRows() []KeyValueRow {
-	rows, table := c.KeyValueRows(), newKeyTable()
+	rows, table := c.KeyValueRows(), sharedKeyTable()
 	for i, row := range rows {
 		k, _ := table.lookup(row.Key)
 		switch program, _, hasArguments := strings.Cut(row.Value, " "); {

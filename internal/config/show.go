@@ -81,7 +81,7 @@ func (x configValue) redactedText() string {
 // flattenValues returns all scalars and string lists of the configuration, in field order.
 func (c *Config) flattenValues() []configValue {
 	var all []configValue
-	t := newKeyTable()
+	t := sharedKeyTable()
 	walkValues(reflect.ValueOf(c).Elem(), "", func(path string, v reflect.Value) {
 		if k, ok := t.lookup(path); ok && c.isKeyRelevant(path) {
 			all = append(all, configValue{path: path, namedPath: c.replaceIndexesWithNames(path), key: k, v: v})
@@ -116,6 +116,9 @@ func (c *Config) isKeyRelevant(path string) bool {
 // replaceIndexesWithNames replaces the list index in a path with the node name, check name or VIP, so that
 // reordering a list does not count as a change.
 func (c *Config) replaceIndexesWithNames(path string) string {
+	if !strings.Contains(path, "[") {
+		return path
+	}
 	for i, n := range c.Nodes {
 		if rest, ok := strings.CutPrefix(path, listEntryPath("nodes", i, "")); ok {
 			return "nodes[" + string(n.Name) + "]" + rest

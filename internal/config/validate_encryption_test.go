@@ -112,7 +112,7 @@ func TestSecretLeakCheck_ReportsSecretsSentToNewDestinations(t *testing.T) {
 
 func TestSecretDestinationKeys_ExistInKeyTable(t *testing.T) {
 	for _, path := range destinationKeys {
-		if _, ok := newKeyTable()["endpoints[]."+path]; !ok {
+		if _, ok := sharedKeyTable()["endpoints[]."+path]; !ok {
 			t.Errorf("there is no key %s", path)
 		}
 	}
