@@ -66,7 +66,7 @@ type renderCache struct {
 
 func (s *webUI) renderSection(name string, v *pageContext, data any) (string, error) {
 	var b bytes.Buffer
-	if err := s.templates[v.pageLocale].ExecuteTemplate(&b, "section-"+name, data); err != nil {
+	if err := s.templates[v.pageLocale]().ExecuteTemplate(&b, "section-"+name, data); err != nil {
 		return "", fmt.Errorf("render section %s: %w", name, err)
 	}
 	return b.String(), nil

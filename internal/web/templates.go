@@ -7,6 +7,7 @@ import (
 	"html/template"
 	"regexp"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
@@ -18,12 +19,15 @@ import (
 )
 
 // parseTemplates returns the templates for each combination of language and terminology. addCluster
-// adds the --cluster flag to the commands in a text.
-func parseTemplates(addCluster func(string) string) map[pageLocale]*template.Template {
-	all := map[pageLocale]*template.Template{}
+// adds the --cluster flag to the commands in a text. Each set is parsed on its first use, so that the
+// start of an agent does not wait for it.
+func parseTemplates(addCluster func(string) string) map[pageLocale]func() *template.Template {
+	all := map[pageLocale]func() *template.Template{}
 	for _, language := range languages {
 		for _, w := range []pageLocale{{language, false}, {language, true}} {
-			all[w] = template.Must(template.New("").Funcs(templateFuncs(w, addCluster)).ParseFS(pageFS, "pages/*.html"))
+			all[w] = sync.OnceValue(func() *template.Template {
+				return template.Must(template.New("").Funcs(templateFuncs(w, addCluster)).ParseFS(pageFS, "pages/*.html"))
+			})
 		}
 	}
 	return all

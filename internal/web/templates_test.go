@@ -19,7 +19,7 @@ var pageViews = map[string]any{
 
 // The compiler does not check templates, and rendering a page checks only the branches that run.
 func TestTemplates_UseExistingFieldsInAllBranches(t *testing.T) {
-	all := parseTemplates(nil)[pageLocale{Language: "en"}]
+	all := parseTemplates(nil)[pageLocale{Language: "en"}]()
 	checked := map[string]bool{"": true}
 	for _, page := range all.Templates() {
 		if !strings.HasSuffix(page.Name(), ".html") {

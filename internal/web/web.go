@@ -46,7 +46,7 @@ var pageFS embed.FS
 // webUI is the handler of all pages.
 type webUI struct {
 	Options
-	templates   map[pageLocale]*template.Template
+	templates   map[pageLocale]func() *template.Template
 	progress    *failoverProgress
 	renderSlots chan struct{} // semaphore that limits concurrent page rendering
 	// ssoSlots is a separate semaphore for requests that call the identity provider, so that a hung
@@ -256,7 +256,7 @@ func (s *webUI) render(w http.ResponseWriter, status int, name string, v *pageCo
 		v.Live = s.buildClusterView(v.Who.Role)
 	}
 	var b bytes.Buffer
-	if err := s.templates[v.pageLocale].ExecuteTemplate(&b, name+".html", v); err != nil {
+	if err := s.templates[v.pageLocale]().ExecuteTemplate(&b, name+".html", v); err != nil {
 		return fmt.Errorf("render the page %s: %w", name, err)
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
