@@ -114,6 +114,7 @@ type MessageClient struct {
 	conn                  *messageConn
 	lastSeq               uint32
 	awaitingResponseSince time.Time // when the oldest message after the last response was sent; zero if none
+	dialingSince          time.Time // when the first attempt after the last response began; zero if none
 	lastDialAt            time.Time
 	activeDials           int
 	lastErr               error // most recent connection error
@@ -194,14 +195,16 @@ func (l *MessageClient) Err() error {
 }
 
 // connect starts a new connection attempt, even if earlier attempts are still running. The longer a
-// node has been unreachable, the less often connect dials it.
+// node has not responded, the less often connect dials it. A completed TLS handshake is no response,
+// because a node rejects a caller only after it.
 func (l *MessageClient) connect(now time.Time) {
-	every := l.RedialInterval
-	if !l.awaitingResponseSince.IsZero() {
-		every = min(max(every, now.Sub(l.awaitingResponseSince)/32), time.Second)
-	} else {
+	if l.awaitingResponseSince.IsZero() {
 		l.awaitingResponseSince = now
 	}
+	if l.dialingSince.IsZero() {
+		l.dialingSince = l.awaitingResponseSince
+	}
+	every := l.redialIntervalAt(now)
 	if l.ctx.Err() != nil || l.activeDials >= maxConcurrentDials || now.Sub(l.lastDialAt) < every {
 		return
 	}
@@ -231,6 +234,13 @@ func (l *MessageClient) connect(now time.Time) {
 			l.OnConnect()
 		}
 	}()
+}
+
+func (l *MessageClient) redialIntervalAt(now time.Time) time.Duration {
+	if l.dialingSince.IsZero() {
+		return l.RedialInterval
+	}
+	return min(max(l.RedialInterval, now.Sub(l.dialingSince)/32), time.Second)
 }
 
 // dial connects to the peer. It gives up after one second, because newer connection attempts have
@@ -304,7 +314,7 @@ func (l *MessageClient) readLoop(s *messageConn) {
 		s.mu.Unlock()
 		l.mu.Lock()
 		if l.conn == s {
-			l.awaitingResponseSince = time.Time{}
+			l.awaitingResponseSince, l.dialingSince = time.Time{}, time.Time{}
 		}
 		l.mu.Unlock()
 		if onResponse != nil {

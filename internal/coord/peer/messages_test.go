@@ -77,3 +77,24 @@ func TestMessageClient_ReportsUnsupportedProtocol(t *testing.T) {
 	}
 	t.Errorf("Err does not report the connection failure: %v", line.Err())
 }
+
+// A node that was removed or declared lost must not keep the other nodes busy with TLS handshakes.
+func TestMessageClient_BacksOffIfPeerRejectsIt(t *testing.T) {
+	a := newAuthority(t)
+	db2 := listen(t, a.identity(t, "db2"), "db2", map[cluster.NodeName]netip.AddrPort{"db3": netip.AddrPortFrom(loopback, 1)}, 0)
+	db2.HandleMessages(func(_ cluster.NodeName, m []byte) []byte { return m })
+	db1 := listen(t, a.identity(t, "db1"), "db1", map[cluster.NodeName]netip.AddrPort{"db2": serve(t, db2)}, 0)
+	defer db1.Close()
+	connected := make(chan struct{}, 1000)
+	line := db1.NewMessageClient(t.Context(), peer.MessageClientOptions{To: "db2", ResponseTimeout: time.Hour, RedialInterval: 50 * time.Millisecond,
+		OnConnect: func() { connected <- struct{}{} }})
+	for deadline := time.Now().Add(time.Minute); len(connected) < 2; time.Sleep(time.Millisecond) {
+		line.Send(nil, func([]byte) { t.Error("db2 responds to a node that it does not know") })
+		if time.Now().After(deadline) {
+			t.Fatalf("no second connection: %v", line.Err())
+		}
+	}
+	if got := line.RedialIntervalAt(time.Now().Add(time.Minute)); got != time.Second {
+		t.Errorf("after a minute, the client dials every %s, want 1s", got)
+	}
+}
