@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -71,9 +72,12 @@ func (r restartExecutable) runCommand(ctx context.Context, args ...string) ([]by
 	cmd := exec.CommandContext(ctx, r.program, args...)
 	cmd.Stderr = &stderr
 	out, err := realtime.OutputAtNormalPriority(cmd)
+	if err != nil && ctx.Err() != nil {
+		return nil, fmt.Errorf("%s did not finish, perhaps because the host is overloaded: %w", cmd, ctx.Err())
+	}
 	var exitErr *exec.ExitError
 	if errors.As(err, &exitErr) {
-		return nil, fmt.Errorf("%s %s %s: %s", r.program, args[0], args[1], strings.TrimSpace(string(out)+stderr.String()))
+		return nil, fmt.Errorf("%s %s %s: %s", r.program, args[0], args[1], cmp.Or(strings.TrimSpace(string(out)+stderr.String()), err.Error()))
 	}
 	return out, err
 }
