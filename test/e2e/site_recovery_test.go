@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
@@ -29,6 +30,11 @@ import (
 func startRecoveryLab(t *testing.T, o lab.Options) *lab.Lab {
 	t.Helper()
 	o.RoutedSites, o.SiteRTT = true, 0
+	// The etcd member of a lost node repeats its rejected TLS handshakes without a back-off. At real-time
+	// priority, the agents of two such labs leave no CPU time for any server on a two-core machine.
+	settings := map[string]any{"realtime": false}
+	maps.Copy(settings, o.ExtraConfig)
+	o.ExtraConfig = settings
 	var l *lab.Lab
 	if o.Service != nil {
 		l = startServiceLab(t, o)
