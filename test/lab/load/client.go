@@ -111,6 +111,7 @@ type Client struct {
 	opts   Options
 	rec    *recorder
 	nextID atomic.Uint64
+	ctx    context.Context // ends with the load
 	stop   context.CancelFunc
 	group  *errgroup.Group
 }
@@ -122,7 +123,7 @@ func Start(ctx context.Context, opts Options) (*Client, error) {
 	}
 	opts = opts.withDefaults()
 	ctx, stop := context.WithCancel(ctx)
-	c := &Client{opts: opts, rec: newRecorder(opts.RunID), stop: stop, group: new(errgroup.Group)}
+	c := &Client{opts: opts, rec: newRecorder(opts.RunID), ctx: ctx, stop: stop, group: new(errgroup.Group)}
 	for i := range opts.Workers {
 		w := &worker{client: c, number: i, route: c.routeFor(i)}
 		c.group.Go(func() error { w.run(ctx); return nil })
@@ -166,11 +167,22 @@ func (c *Client) Journal() Journal {
 	return j
 }
 
-// Stop ends the load and returns what the clients saw.
+// lastWriteTimeout is how long Stop waits for one more acknowledged write.
+const lastWriteTimeout = 2 * time.Second
+
+// Stop ends the load and returns what the clients saw. If they can write, the journal ends with an
+// acknowledgement. Otherwise a slow last commit would look like an outage that never ended.
 func (c *Client) Stop() Journal {
+	ctx, cancel := context.WithTimeout(c.ctx, lastWriteTimeout)
+	defer cancel()
+	_, err := c.WaitForAck(ctx, c.Now(), func(Ack) bool { return true })
 	c.stop()
 	c.group.Wait() //nolint:errcheck // the clients return no error
-	return c.Journal()
+	j := c.Journal()
+	if err == nil {
+		j.Length = j.Acks[len(j.Acks)-1].Acked
+	}
+	return j
 }
 
 // WaitForAck waits for an acknowledged write that was sent at or after the given time and satisfies
