@@ -52,6 +52,18 @@ race_test() { CGO_ENABLED=1 go_test -race -tags integration -count 1 -timeout 1h
 # lab_test ARGUMENT...: runs one lab at a time, with its log.
 lab_test() { VERBOSE=1 go_test -tags lab -count 1 -parallel 1 -timeout 8h "$@"; }
 
+# Prints the directory for the servers' data. Memory is preferred, because one test's writes to a shared
+# disk can stall the servers of all other tests for seconds.
+data_dir() {
+	local needed_kib=$((12 * 1024 * 1024))
+	if [[ -z ${TMPDIR:-} ]] && findmnt -t tmpfs -O rw /dev/shm -no OPTIONS | grep -qv noexec &&
+		(($(df -k --output=avail /dev/shm | tail -1) >= needed_kib)); then
+		echo /dev/shm
+	else
+		echo "${TMPDIR:-/tmp}"
+	fi
+}
+
 # integration_tests race|plain serial|parallel [FLAG...]: tests one group of packages in test/runner/plan.go.
 integration_tests() {
 	local race=0 serial=0 jobs=2 count=-count=1 packages
@@ -59,16 +71,18 @@ integration_tests() {
 	[[ $2 == parallel ]] || serial=1 jobs=1
 	# This group only computes, so Go may reuse its results. The others also depend on the machine.
 	((race || serial)) || count=
+	local tmp=${TMPDIR:-/tmp}
+	((serial || !race)) || tmp=$(data_dir)
 	mapfile -t packages < <(runner packages -race=$race -serial=$serial)
 	((${#packages[@]} > 0)) &&
-		CGO_ENABLED=$race go_test -race=$race -tags integration -p $jobs ${count:+"$count"} -timeout 40m "${@:3}" "${packages[@]}"
+		TMPDIR=$tmp CGO_ENABLED=$race go_test -race=$race -tags integration -p $jobs ${count:+"$count"} -timeout 40m "${@:3}" "${packages[@]}"
 }
 
 # pool [NAME...]: the main faults run on MySQL 8.4, and the other MySQL lab tests on Debian's version.
 pool() {
 	local mysqld=$PWD/.cache/mysql-8.4/bin/mysqld
 	[[ -x $mysqld ]] || mysqld=
-	BATON_E2E_MYSQLD=$mysqld BATON_BROWSER=test runner pool ${SLOTS:+-slots "$SLOTS"} ${VERBOSE:+-v} "$@"
+	BATON_E2E_MYSQLD=$mysqld BATON_BROWSER=test runner pool -data-dir "$(data_dir)" ${SLOTS:+-slots "$SLOTS"} ${VERBOSE:+-v} "$@"
 }
 
 # Builds what the lab tests would otherwise build beside other labs.

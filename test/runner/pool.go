@@ -25,6 +25,7 @@ type pool struct {
 	verbose  bool
 	rotation int
 	dir      string // holds the test binaries and the labs' templates
+	dataDir  string // holds the temporary files of the tests; empty for the default
 	start    time.Time
 
 	mu       sync.Mutex
@@ -41,6 +42,7 @@ func runPool(all []poolTest, args []string, out io.Writer) error {
 	slots := flags.Int("slots", min(runtime.GOMAXPROCS(0)*3/2, 6), "number of ordinary labs that run at the same time")
 	list := flags.Bool("list", false, "only print the schedule")
 	flags.BoolVar(&p.verbose, "v", false, "also print the output of tests that pass")
+	flags.StringVar(&p.dataDir, "data-dir", "", "directory for the temporary files of all tests except those of the demo and the systemd hosts")
 	err := flags.Parse(args)
 	if err != nil {
 		return err
@@ -179,6 +181,10 @@ func (p *pool) command(j poolJob) (cmd *exec.Cmd, names []string) {
 	cmd = exec.Command("/proc/self/exe", args...)
 	cmd.Dir = pkg
 	cmd.Env = append(cmd.Environ(), raceOptions, testsuite.CacheEnv+"="+p.dir, fmt.Sprintf("%s=%d", testsuite.RotationEnv, p.rotation))
+	// The systemd hosts and the demo show what a user gets, so they keep the disk and Go's defaults.
+	if pkg != systemdPackage && pkg != demoPackage {
+		cmd.Env = append(cmd.Env, "TMPDIR="+cmp.Or(p.dataDir, os.TempDir()), "GOGC=300")
+	}
 	return cmd, names
 }
 
