@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -155,14 +156,15 @@ func (d *DataDirs) restoreFromPrimary(ctx context.Context, node, primary string)
 	if primary == node {
 		return fmt.Errorf("cannot restore %s from the primary: it is the primary itself", node)
 	}
-	file := d.path(node, "dump.sql")
+	file, accounts := d.path(node, "dump.sql"), d.path(node, "accounts.sql")
 	return d.withLock(node, func() error { // the agent must not start the server during the restore
 		return RunSteps(
 			func() error { return d.stop(ctx, serverProcessName(node), time.Minute) },
 			func() error { return d.resetFromTemplate(ctx, node) },
 			func() error { return d.writeDump(ctx, primary, file) },
-			func() error { return d.loadDump(ctx, node, file) },
-			func() error { return os.Remove(file) },
+			func() error { return d.writeAccountDump(ctx, primary, accounts) },
+			func() error { return d.loadDumps(ctx, node, file, accounts) },
+			func() error { return errors.Join(os.Remove(file), os.Remove(accounts)) },
 		)
 	})
 }
@@ -173,7 +175,7 @@ func (d *DataDirs) Dump(ctx context.Context, node string) error {
 }
 
 // writeDump dumps a server's databases and their GTID position to a file. It omits the system
-// schemas, because the accounts are the same on all servers.
+// schemas.
 func (d *DataDirs) writeDump(ctx context.Context, node, file string, options ...string) error {
 	names, err := d.servers.QueryValue(ctx, node, "SELECT GROUP_CONCAT(schema_name SEPARATOR '/') FROM information_schema.schemata "+
 		"WHERE schema_name NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')")
@@ -186,20 +188,31 @@ func (d *DataDirs) writeDump(ctx context.Context, node, file string, options ...
 	return process.Run(ctx, d.serverTool(d.dialect().dump), append(args, strings.Split(names, "/")...)...)
 }
 
-// loadDump starts the node's stopped server temporarily and loads a dump into it.
-func (d *DataDirs) loadDump(ctx context.Context, node, file string) error {
-	dump, err := os.Open(file)
-	if err != nil {
-		return fmt.Errorf("load a dump: %w", err)
+// writeAccountDump dumps a server's accounts, with their global and database privileges, to a file.
+func (d *DataDirs) writeAccountDump(ctx context.Context, node, file string) error {
+	args := []string{"--no-defaults", "--socket=" + d.serverSocket(node), "--user=root", "--skip-lock-tables",
+		"--no-create-info", "--replace", "--result-file=" + file}
+	return process.Run(ctx, d.serverTool(d.dialect().dump), append(args, d.dialect().accountDumpArgs...)...)
+}
+
+// loadDumps starts the node's stopped server temporarily and loads the dumps into it.
+func (d *DataDirs) loadDumps(ctx context.Context, node string, files ...string) error {
+	var script []io.Reader
+	for _, file := range files {
+		dump, err := os.Open(file)
+		if err != nil {
+			return fmt.Errorf("load a dump: %w", err)
+		}
+		defer dump.Close()
+		script = append(script, strings.NewReader("USE mysql;\n"), dump) // a dump of single tables names no database
 	}
-	defer dump.Close()
 	socket, name := d.path(node, "load.sock"), node+"-loader"
 	p, err := d.start(node, name, "mysqld.log", append([]string{d.Program, "--defaults-file=" + d.path(node, "my.cnf"),
 		"--socket=" + socket, "--skip-networking", "--event-scheduler=OFF"}, d.dialect().loaderArgs...))
 	if err != nil {
 		return err
 	}
-	run := func(ctx context.Context, stdin *os.File, arg string) error {
+	run := func(ctx context.Context, stdin io.Reader, arg string) error {
 		cmd := exec.CommandContext(ctx, d.serverTool(d.dialect().client), "--no-defaults", "--socket="+socket, "--user=root", arg)
 		cmd.Stdin = stdin
 		return process.RunCommand(cmd)
@@ -209,7 +222,7 @@ func (d *DataDirs) loadDump(ctx context.Context, node, file string) error {
 		func(ctx context.Context) error { return run(ctx, nil, "--execute=SELECT 1") })
 	if err == nil {
 		// Keep the dump out of the binlog: these are not this server's own transactions.
-		err = run(ctx, dump, "--init-command=SET SESSION sql_log_bin = 0")
+		err = run(ctx, io.MultiReader(script...), "--init-command=SET SESSION sql_log_bin = 0")
 	}
 	return errors.Join(err, p.Stop(ctx, time.Minute))
 }

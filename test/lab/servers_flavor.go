@@ -24,6 +24,7 @@ type flavorDialect struct {
 
 	client, dump, binlog string // names of the client, dump and binlog programs
 	dumpArgs, loaderArgs []string
+	accountDumpArgs      []string // select the grant tables
 }
 
 // dialect returns the flavorDialect of the lab's servers.
@@ -50,6 +51,7 @@ func (l *Layout) dialect() flavorDialect {
 			position: "SELECT @@global.gtid_executed", waitForPosition: "SELECT WAIT_FOR_EXECUTED_GTID_SET('%s', 1)",
 			source: source, replica: replica, readOnly: "super_read_only",
 			client: "mysql", dump: "mysqldump", binlog: "mysqlbinlog", dumpArgs: dumpArgs,
+			accountDumpArgs: []string{"--set-gtid-purged=OFF", "mysql", "user", "db"},
 			// A dump contains SET GTID_PURGED, which super_read_only rejects.
 			loaderArgs: []string{"--skip-super-read-only"},
 		}
@@ -62,6 +64,7 @@ func (l *Layout) dialect() flavorDialect {
 		position: "SELECT @@gtid_binlog_pos", waitForPosition: "SELECT MASTER_GTID_WAIT('%s', 1)",
 		source: "master", replica: "slave", readOnly: "read_only", demote: []string{"SET GLOBAL gtid_slave_pos = @@gtid_binlog_pos"},
 		client: "mariadb", dump: "mariadb-dump", binlog: "mariadb-binlog", dumpArgs: []string{"--gtid", "--master-data=1"},
+		accountDumpArgs: []string{"mysql", "global_priv", "db"},
 	}
 }
 
