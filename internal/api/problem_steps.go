@@ -179,6 +179,9 @@ func (st Status) hostSteps(reason cluster.Reason, n NodeStatus) []NextStep {
 		repair.Note = "on a node of the recovered cluster" + st.Terminology().SelectMessage(": "+repair.Note, "")
 		return steps
 	case cluster.RepairFailing:
+		if n.failsToConfigureReplication() && n.RejoinStep != nil && n.RejoinStep.isRemedy() && !st.isRejoining(n) {
+			return []NextStep{readLog.withNote("continue only if the error shows a damaged system table"), *n.RejoinStep}
+		}
 		return []NextStep{readLog}
 	case cluster.HookFailed:
 		c, _ := n.findCondition(reason)

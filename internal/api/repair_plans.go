@@ -48,7 +48,8 @@ func refusedRecloneStep(n cluster.NodeName, why string) NextStep {
 func planRejoinStep(s Snapshot, n NodeStatus) (*NextStep, *decide.RejoinPlan) {
 	_, isListed := n.findCondition(cluster.ReplicaBroken, cluster.DataDiffers, cluster.HistoryChanged)
 	isHeld := n.Held != "" || n.RuntimeRole == RoleStandalone && slices.Contains(s.Record.HeldNodes, n.Name) // as after a failed copy to an empty server
-	if s.World == nil || s.Settings.Service || n.Name == s.Record.Primary || !isListed && !n.failsToStart() && n.Errant == "" && !isHeld {
+	isRepairFailing := n.failsToStart() || n.failsToConfigureReplication()
+	if s.World == nil || s.Settings.Service || n.Name == s.Record.Primary || !isListed && !isRepairFailing && n.Errant == "" && !isHeld {
 		return nil, nil
 	}
 	plan := func(method cluster.RejoinMethod, force bool) decide.RejoinPlan {
@@ -59,7 +60,7 @@ func planRejoinStep(s Snapshot, n NodeStatus) (*NextStep, *decide.RejoinPlan) {
 	_, isDamaged := n.findCondition(cluster.DataDiffers, cluster.HistoryChanged)
 	rewind, reclone, forced := plan(cluster.RejoinRewind, false), plan(cluster.RejoinReclone, false), plan(cluster.RejoinReclone, true)
 	switch {
-	case n.Errant == "" && !isHeld && !isDamaged && !n.failsToStart() && !f.Server.Replica.Broken && !f.RefusedBySource && reclone.Cause == "":
+	case n.Errant == "" && !isHeld && !isDamaged && !isRepairFailing && !f.Server.Replica.Broken && !f.RefusedBySource && reclone.Cause == "":
 		return nil, nil
 	case rewind.IsWaitingForReport() && !n.failsToStart():
 		return new(waitStep("Baton is still writing the report of these transactions")), nil
@@ -75,6 +76,13 @@ func planRejoinStep(s Snapshot, n NodeStatus) (*NextStep, *decide.RejoinPlan) {
 		return new(previewRejoinStep(n.Name)), nil
 	}
 	return new(refusedRecloneStep(n.Name, reclone.Refused)), nil
+}
+
+// failsToConfigureReplication reports whether replication stays stopped although the agent keeps
+// configuring it. A power loss can damage the system tables that replication needs.
+func (n NodeStatus) failsToConfigureReplication() bool {
+	_, isFailing := n.findCondition(cluster.RepairFailing)
+	return isFailing && n.Server == cluster.ServerUp && n.Replication == ReplicationStopped
 }
 
 // failsToStart reports whether the server stays stopped although its agent keeps starting it.

@@ -82,6 +82,11 @@ var statusIncidents = []statusCase{
 			noError(c.t, err)
 			noError(c.t, errors.Join(os.Remove(dir+"/ibdata1"), os.WriteFile(dir+"/ibdata1", []byte("damaged"), 0o666), killServer(c.lab, c.replica)))
 		}},
+	{name: "damaged replication table", needsRepair: true, want: []string{`PRIMARY: repair-failing`, `baton rejoin PRIMARY --reclone`},
+		begin: func(c *incident) {
+			execOn(c.t, c.lab, c.primary, "SET sql_log_bin = 0", "DROP TABLE IF EXISTS mysql.gtid_slave_pos, mysql.slave_master_info")
+			mustRunBaton(c.t, c.lab, c.primary, "switchover", "--to", c.replica)
+		}},
 	{name: "primary on the host of the witness", lab: "two hosts", needsRepair: true, want: []string{`\(degraded`, `votes-share-host`},
 		begin: func(c *incident) { mustRunBaton(c.t, c.lab, c.primary, "switchover") }},
 	{name: "recovery", lab: "two sites", begin: (*incident).loseSiteAndRecover, isExternal: true, needsRepair: true, want: []string{`(?s)baton node readmit db2.*baton node readmit db1`}},
