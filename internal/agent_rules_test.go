@@ -124,7 +124,7 @@ func (s *typedSource) isPartOfNode(e ast.Expr) bool {
 var serverChanges = map[string]string{
 	"dbhost/binlog_search.go":    "PlanNetTimeout",
 	"dbhost/blockers.go":         "MayKillBlockingSessions",
-	"dbhost/commit_delay.go":     "PlanCommitDelay",
+	"dbhost/commit_delay.go":     "MayDelayCommits",
 	"dbhost/foreign_replicas.go": "ShouldDisconnectUnmanagedReplicas",
 	"dbhost/host_cache.go":       "HostCacheTracker",
 	"dbhost/write_probe.go":      "PlanBackgroundWork",
@@ -137,8 +137,9 @@ var serverChanges = map[string]string{
 var changesOnRequest = []string{
 	"executor", "binlogfetch/receiver.go", "binlogfetch/relay.go", "dbhost/step_runner.go", "dbhost/rejoin.go",
 	"errant/rewind.go", "reclone/install.go", "reclone/mysql.go",
-	"database.go",               // implements StopReplication
-	"membership/own_removal.go", // the removing node asks decide.MustStopReplicationForRemoval
+	"dbhost/temporary_settings.go", // only reverts the changes of other files
+	"database.go",                  // implements StopReplication
+	"membership/own_removal.go",    // the removing node asks decide.MustStopReplicationForRemoval
 }
 
 func TestServer_IsChangedOnlyAsCoreDecides(t *testing.T) {
@@ -150,7 +151,7 @@ func TestServer_IsChangedOnlyAsCoreDecides(t *testing.T) {
 		hasDecision := false
 		for n := range ast.Preorder(file) {
 			if e, ok := n.(*ast.SelectorExpr); ok {
-				hasDecision = hasDecision || types.ExprString(e) == "reconcile."+serverChanges[name]
+				hasDecision = hasDecision || e.Sel.Name == serverChanges[name] && strings.Contains(s.info.Uses[e.Sel].Pkg().Path(), "internal/core/")
 				if f, ok := s.info.Uses[e.Sel].(*types.Func); ok && changesServer(f) {
 					change = f.Name()
 				}
@@ -185,7 +186,7 @@ func changesServer(method *types.Func) bool {
 	}
 	if owner == "preheat.Server" || strings.HasPrefix(owner, "db.") && types.IsInterface(receiver.Type()) {
 		return !slices.Contains([]string{"Activity", "ApplierWork", "BinlogState", "Certificates", "CheckClonedGTIDs", "CheckClonePlugin",
-			"CheckSourceLogin", "Close", "FindLockHolders", "GroupCommit", "ListBlockingSessions", "ReadProbe", "TLSFiles"}, name)
+			"CheckSourceLogin", "Close", "FindLockHolders", "ListBlockingSessions", "ReadProbe", "TLSFiles"}, name)
 	}
 	return name == "StopReplication"
 }

@@ -38,6 +38,8 @@ type Config struct {
 	ReportedGTIDs func() gtid.Set
 	// PrepareAckRelease makes Observe prepare the statements of Server.StopWaitingForAcks, and MariaDB's thread pool.
 	PrepareAckRelease bool
+	// StateDir is optional. Without it, the original values of TemporarySettings do not outlast this process.
+	StateDir string
 	// PausedSchedulerFile is optional. The file exists while the driver has stopped the event scheduler, so
 	// that the next agent can start the scheduler again.
 	PausedSchedulerFile string

@@ -35,7 +35,7 @@ type Server interface {
 	TransactionInspector
 	CopyInspector
 	ConnectivityChecker
-	GroupCommitConfigurer
+	TemporarySettings
 
 	// Session opens the single connection on which failover and switchover steps run. It first
 	// kills any session that this or an earlier agent left open, and waits until that session's

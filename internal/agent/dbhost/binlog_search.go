@@ -39,9 +39,7 @@ func (h *Host) watchBinlogPositionSearch(ctx context.Context) {
 
 		want := reconcile.PlanNetTimeout(self, r, facts, netTimeout)
 		if server, can := h.Database.(db.NetTimeoutSetter); can && want != netTimeout {
-			call, cancel := context.WithTimeout(ctx, time.Second)
-			defer cancel()
-			if err := server.SetNetTimeout(call, want); err != nil {
+			if err := server.SetNetTimeout(ctx, want); err != nil {
 				h.opts.Log.Debug("failed to set the receiver's network timeout", "err", err)
 				return
 			}

@@ -4,53 +4,39 @@ import (
 	"context"
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-type groupCommitServer struct{ now cluster.GroupCommitSettings }
+type delayedServer struct{ delay time.Duration }
 
-func (s *groupCommitServer) GroupCommit(context.Context) (cluster.GroupCommitSettings, error) {
-	return s.now, nil
-}
-
-func (s *groupCommitServer) SetGroupCommit(_ context.Context, g cluster.GroupCommitSettings) error {
-	s.now = g
+func (s *delayedServer) SetCommitDelay(_ context.Context, d time.Duration) error {
+	s.delay = d
 	return nil
 }
 
-func TestCommitDelay_OriginalSettingIsRestoredAfterAgentRestart(t *testing.T) {
-	own := cluster.GroupCommitSettings{Wait: time.Millisecond, Count: 5}
-	for name, tt := range map[string]struct {
-		meanwhile func(*cluster.GroupCommitSettings)
-		want      cluster.GroupCommitSettings
-	}{
-		"unchanged": {func(*cluster.GroupCommitSettings) {}, own},
-		"the operator sets another wait": {func(g *cluster.GroupCommitSettings) { g.Wait = 3 * time.Millisecond },
-			cluster.GroupCommitSettings{Wait: 3 * time.Millisecond, Count: 5}},
-		"the server restarts": {func(g *cluster.GroupCommitSettings) { *g = cluster.GroupCommitSettings{} }, cluster.GroupCommitSettings{}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			server, dir, log := &groupCommitServer{own}, t.TempDir(), slog.New(slog.DiscardHandler)
-			killed := loadCommitDelay(server, dir, log)
-			killed.setAllowed(true)
-			for _, d := range []time.Duration{4 * time.Millisecond, 8 * time.Millisecond} {
-				if err := killed.Set(t.Context(), d); err != nil || server.now.Wait != d {
-					t.Fatalf("the server has %+v after a delay of %s was set: %v", server.now, d, err)
-				}
-			}
-			tt.meanwhile(&server.now)
+func (*delayedServer) RestoreSettings(context.Context) error { return nil }
 
-			ended, cancel := context.WithCancel(t.Context())
-			cancel()
-			loadCommitDelay(server, dir, log).run(ended)
-			if server.now != tt.want {
-				t.Errorf("the server has %+v, want %+v", server.now, tt.want)
+func TestCommitDelay_EndsWithItsSwitchoverOrTheAgent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := &delayedServer{}
+		delay := newCommitDelay(server, slog.New(slog.DiscardHandler))
+		ctx, stopAgent := context.WithCancel(t.Context())
+		defer stopAgent()
+		go delay.run(ctx)
+		for _, end := range []func(){func() { delay.setAllowed(false) }, stopAgent} {
+			synctest.Wait()
+			if err := delay.Set(ctx, time.Millisecond); err != nil || server.delay != 0 {
+				t.Fatalf("the delay is %s without a switchover: %v", server.delay, err)
 			}
-			if next := loadCommitDelay(server, dir, log); next.savedSettings != nil {
-				t.Errorf("%+v is still saved", next.savedSettings)
+			delay.setAllowed(true)
+			if err := delay.Set(ctx, time.Millisecond); err != nil || server.delay != time.Millisecond {
+				t.Fatalf("the delay is %s, want 1ms: %v", server.delay, err)
 			}
-		})
-	}
+			end()
+			if synctest.Wait(); server.delay != 0 || delay.Current() != 0 {
+				t.Errorf("commits are still delayed by %s", server.delay)
+			}
+		}
+	})
 }

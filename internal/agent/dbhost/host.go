@@ -103,6 +103,7 @@ func (h *Host) initDatabaseServer() error {
 			return cluster.OtherServerUUIDs(c.Node, facts)
 		},
 		ReportedGTIDs:       func() gtid.Set { return h.ErrantData.ReportedGTIDs() },
+		StateDir:            c.StateDir(),
 		PausedSchedulerFile: filepath.Join(c.StateDir(), "event-scheduler-paused"),
 		OnServerIDChange: func(id uint32, transactions gtid.Set) {
 			h.opts.Log.Warn("the server may lack its own transactions; changed its server_id temporarily, so that it does not skip them",
@@ -135,7 +136,7 @@ func (h *Host) initDatabaseServer() error {
 		wake:   make(chan struct{}, 1), readSlot: make(chan struct{}, 1),
 		monitor: node.ServerMonitor{ReceiveTimeout: node.ReplicaReceiveTimeout(h.settings)}}
 
-	h.commitDelay = loadCommitDelay(server, c.StateDir(), h.opts.Log)
+	h.commitDelay = newCommitDelay(server, h.opts.Log)
 	e := h.executor
 	e.SessionUseMu, e.SessionOpenMu = new(sync.Mutex), new(sync.Mutex)
 	e.Database, e.Process, e.CommitDelay = server, h.process, h.commitDelay
@@ -253,7 +254,8 @@ func (h *Host) Start(ctx context.Context, start func(func())) {
 	if h.Preheater != nil {
 		start(func() { h.Preheater.Run(ctx) })
 	}
-	start(func() { h.commitDelay.run(ctx) }) // in observe mode, this only undoes a commit delay set before the agent started
+	start(func() { h.commitDelay.run(ctx) })
+	start(func() { h.restoreSettings(ctx) }) // in observe mode, this only reverts the changes of an earlier agent
 	if !h.observeOnly {                      // observe mode skips the workers that change the server
 		start(func() { h.runWriteProbes(ctx) })
 		start(func() { h.watchSharedStorage(ctx) })

@@ -1,9 +1,6 @@
 package reconcile
 
 import (
-	"slices"
-	"time"
-
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
@@ -27,41 +24,4 @@ func MayDelayCommits(in CommitDelayInput) bool {
 		return r.Request == c.Request
 	}
 	return r.Phase == cluster.PhaseSteady && in.IsRequestPending
-}
-
-// SavedGroupCommitSettings is what an agent stores on disk while it delays commits, so that it can
-// restore the operator's settings even after a restart.
-type SavedGroupCommitSettings struct {
-	Original cluster.GroupCommitSettings `json:"original"`
-	// Waits are the group commit delays that Baton has set. If the server has any other delay, the
-	// operator or a server restart has set it, and Baton keeps it.
-	Waits []time.Duration `json:"waits"`
-}
-
-// operatorSettings returns the group commit settings that the operator chose, given the server's
-// current settings.
-func (s *SavedGroupCommitSettings) operatorSettings(now cluster.GroupCommitSettings) cluster.GroupCommitSettings {
-	if slices.Contains(s.Waits, now.Wait) {
-		now.Wait = s.Original.Wait
-	}
-	if now.Count == cluster.MaxGroupCommitCount {
-		now.Count = s.Original.Count
-	}
-	return now
-}
-
-// PlanCommitDelay returns the settings that delay every commit by delay, and what must be saved
-// before they are set. A delay of 0 returns the operator's settings and nothing to save. saved is nil
-// if Baton has not changed the server's current settings.
-func PlanCommitDelay(saved *SavedGroupCommitSettings, current cluster.GroupCommitSettings, delay time.Duration) (want cluster.GroupCommitSettings, save *SavedGroupCommitSettings) {
-	save = &SavedGroupCommitSettings{Original: current}
-	if saved != nil {
-		save.Original, save.Waits = saved.operatorSettings(current), slices.Clone(saved.Waits)
-	}
-	if delay <= 0 {
-		return save.Original, nil
-	}
-	want = cluster.GroupCommitSettings{Wait: delay.Truncate(time.Microsecond), Count: cluster.MaxGroupCommitCount}
-	save.Waits = append(save.Waits, want.Wait)
-	return want, save
 }

@@ -2,7 +2,6 @@ package mariadb
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/baton-db/baton/internal/db"
@@ -13,10 +12,8 @@ var _ db.NetTimeoutSetter = (*Server)(nil)
 
 // SetNetTimeout implements db.NetTimeoutSetter.
 func (s *Server) SetNetTimeout(ctx context.Context, timeout time.Duration) error {
-	l, err := s.DialWithAgentAccount(ctx)
-	if err != nil {
-		return err
+	if timeout == 0 {
+		return s.EndTemporaryChange(ctx, "slave_net_timeout")
 	}
-	defer l.Close()
-	return l.Exec(ctx, fmt.Sprintf("SET GLOBAL slave_net_timeout = %d", sqlbase.ReceiverTimeoutSeconds(db.Source{NetTimeout: timeout})))
+	return s.SetTemporarily(ctx, sqlbase.Variables{"slave_net_timeout": uint64(sqlbase.ReceiverTimeoutSeconds(db.Source{NetTimeout: timeout}))})
 }

@@ -30,11 +30,11 @@ func (s *session) UndoTransactions(ctx context.Context, events func(func(string)
 // ApplyOutOfOrder implements db.OutOfOrderApplier.
 func (s *session) ApplyOutOfOrder(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error {
 	return s.RunStep(ctx, "apply the received transactions with gtid_strict_mode off", func() error {
-		if err := s.Exec(ctx, "SET GLOBAL gtid_strict_mode = 0"); err != nil {
+		if err := s.server.SetTemporarily(ctx, sqlbase.Variables{"gtid_strict_mode": 0}); err != nil {
 			return err
 		}
 		err := s.waitUntilApplied(ctx, want, progress)
-		return errors.Join(err, s.server.RestoreSetting(ctx, s.Conn, "gtid_strict_mode", "1"))
+		return errors.Join(err, s.server.EndTemporaryChange(ctx, "gtid_strict_mode"))
 	})
 }
 

@@ -59,16 +59,10 @@ func (s *Server) DumpBufferPool(ctx context.Context, percent int) (file string, 
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return "", fmt.Errorf("stat the previous buffer pool dump: %w", err)
 	}
-	previousPct, err := l.QueryValue(ctx, "SELECT @@global.innodb_buffer_pool_dump_pct")
-	if err != nil {
+	if err := s.SetTemporarily(ctx, Variables{"innodb_buffer_pool_dump_pct": uint64(percent)}); err != nil {
 		return "", err
 	}
-	if err := l.Exec(ctx, fmt.Sprintf("SET GLOBAL innodb_buffer_pool_dump_pct = %d", percent)); err != nil {
-		return "", fmt.Errorf("set innodb_buffer_pool_dump_pct: %w", err)
-	}
-	defer func() {
-		err = errors.Join(err, s.RestoreSetting(ctx, l, "innodb_buffer_pool_dump_pct", previousPct))
-	}()
+	defer func() { err = errors.Join(err, s.EndTemporaryChange(ctx, "innodb_buffer_pool_dump_pct")) }()
 	if err := l.Exec(ctx, "SET GLOBAL innodb_buffer_pool_dump_now = ON"); err != nil {
 		return "", fmt.Errorf("start the buffer pool dump: %w", err)
 	}

@@ -2,38 +2,51 @@ package sqlbase
 
 import (
 	"context"
-	"fmt"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"time"
 
-	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// GroupCommit implements db.GroupCommitConfigurer.
-func (s *Server) GroupCommit(ctx context.Context) (cluster.GroupCommitSettings, error) {
-	l, err := s.DialWithAgentAccount(ctx)
-	if err != nil {
-		return cluster.GroupCommitSettings{}, err
+// maxGroupCommitCount is the highest value that all flavors accept for the number of waiting commits
+// that ends a group commit delay.
+const maxGroupCommitCount = 100000
+
+// SetCommitDelay implements db.TemporarySettings.
+func (s *Server) SetCommitDelay(ctx context.Context, d time.Duration) error {
+	wait, count := s.dialect.GroupCommitWait, s.dialect.GroupCommitCount
+	if d <= 0 {
+		return s.EndTemporaryChange(ctx, wait, count)
 	}
-	defer l.Close()
-	rows, err := l.Query(ctx, fmt.Sprintf("SELECT @@global.%s AS wait_us, @@global.%s AS size",
-		s.dialect.GroupCommitWait, s.dialect.GroupCommitCount))
-	if err != nil {
-		return cluster.GroupCommitSettings{}, fmt.Errorf("read %s: %w", s.dialect.GroupCommitWait, err)
-	}
-	return cluster.GroupCommitSettings{Wait: time.Duration(ParseNumber(rows[0]["wait_us"])) * time.Microsecond, Count: ParseNumber(rows[0]["size"])}, nil
+	return s.SetTemporarily(ctx, Variables{wait: uint64(d.Microseconds()), count: maxGroupCommitCount})
 }
 
-// SetGroupCommit implements db.GroupCommitConfigurer.
-func (s *Server) SetGroupCommit(ctx context.Context, g cluster.GroupCommitSettings) error {
-	l, err := s.DialWithAgentAccount(ctx)
-	if err != nil {
+// importCommitDelayFile converts the file in which earlier releases saved the group commit settings.
+func (s *Server) importCommitDelayFile() error {
+	var old struct {
+		Original struct {
+			Wait  time.Duration `json:"wait"`
+			Count uint64        `json:"count"`
+		} `json:"original"`
+		Waits []time.Duration `json:"waits"`
+	}
+	path := filepath.Join(s.StateDir, "commit-delay.json")
+	if err := atomicfile.ReadJSON(path, &old); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
 		return err
 	}
-	defer l.Close()
-	err = l.Exec(ctx, fmt.Sprintf("SET GLOBAL %s = %d, GLOBAL %s = %d",
-		s.dialect.GroupCommitWait, g.Wait.Microseconds(), s.dialect.GroupCommitCount, g.Count))
-	if err != nil {
-		return fmt.Errorf("set %s: %w", s.dialect.GroupCommitWait, err)
+	wait := temporaryChange{Original: uint64(old.Original.Wait.Microseconds())}
+	for _, d := range old.Waits {
+		wait.Values = append(wait.Values, uint64(d.Microseconds()))
 	}
-	return nil
+	s.temporary.changes[s.dialect.GroupCommitWait] = wait
+	s.temporary.changes[s.dialect.GroupCommitCount] = temporaryChange{Original: old.Original.Count, Values: []uint64{maxGroupCommitCount}}
+	if err := s.saveTemporarySettings(); err != nil {
+		return err
+	}
+	return os.Remove(path)
 }

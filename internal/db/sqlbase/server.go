@@ -54,7 +54,7 @@ type Dialect struct {
 	// ListReplicasSQL lists the replicas that have registered with the server.
 	ListReplicasSQL string
 	// GroupCommitWait and GroupCommitCount are the names of the server variables for
-	// cluster.GroupCommitSettings.
+	// the group commit delay, and for the number of waiting commits that ends it.
 	GroupCommitWait, GroupCommitCount string
 }
 
@@ -73,6 +73,7 @@ type Server struct {
 	lastMarker    *markerReading // used only while holding StatusConn
 
 	dialect       Dialect
+	temporary     temporarySettings
 	builtinProbe  writeProbe // Baton's own write probe
 	businessProbe writeProbe // the operator's custom write probe
 
@@ -87,6 +88,7 @@ func Open(c db.Config, d Dialect) (*Server, error) {
 		return nil, fmt.Errorf("open a connection to the server at %q: %w", c.Socket, err)
 	}
 	s := &Server{Config: c, dialect: d}
+	s.loadTemporarySettings()
 	s.StatusConn = newSharedConn(s.newDialer(c.Agent, true, nil))
 	s.pingConn = newSharedConn(s.newDialer(c.Agent, false, nil))
 	s.ObserveConn = newSharedConn(s.newDialer(c.Agent, true, nil))
