@@ -57,7 +57,7 @@ func (n *Node) measureLags(now cluster.Instant) {
 	r := n.Cache.Record
 	primary := n.lastServerStatus(r.Primary, now)
 	n.PrimaryHistory.forgetPositionsBeforeReset(primary.ServerFact, r)
-	if primary.ageKnown {
+	if primary.ageKnown && !primary.isUnreadable() { // an unreadable primary may have committed since its last position
 		n.PrimaryHistory.addWithTimeRange(primary.at, primary.latest, primary.Executed)
 	}
 	maxAge := n.Settings.MaxPositionAge()

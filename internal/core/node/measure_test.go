@@ -121,3 +121,20 @@ func TestMeasureLags_IgnoresPositionsFromBeforeGTIDReset(t *testing.T) {
 		t.Errorf("after gtid_slave_pos was corrected, the lag is %+v", lag)
 	}
 }
+
+func TestLagForReadRouting_GrowsWhilePrimaryIsUnreadable(t *testing.T) {
+	for _, server := range []cluster.ServerFact{{LoginError: "access denied"}, {BusyReason: "writing the binary log"}} {
+		n := newBusyPrimary(cluster.AckQuorum{}, "").Node
+		n.Self = "db2"
+		report := func(at cluster.Instant, s cluster.ServerFact) {
+			s.State, s.Executed = cluster.ServerUp, seqPosition(7)
+			n.Cache.Facts["db1"] = decide.ObservedValue[cluster.Fact]{At: at, Value: cluster.Fact{Server: s}}
+			n.measureLags(at)
+		}
+		report(atSecond(100), cluster.ServerFact{})
+		report(atSecond(130), server)
+		if lag, known := n.LagForReadRouting("db2", seqPosition(7), atSecond(130)); !known || lag < 30*time.Second {
+			t.Errorf("%s%s: the lag is %s (known: %t), want at least 30s", server.LoginError, server.BusyReason, lag, known)
+		}
+	}
+}
