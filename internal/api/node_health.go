@@ -63,7 +63,7 @@ func replicationStateOf(s Snapshot, n NodeStatus) ReplicationState {
 		return ""
 	}
 	o := cluster.ReplicaObservation{IsAgentSilent: n.RuntimeRole == RoleUnreachable, Server: n.Server,
-		Replica: s.Facts[n.Name].Value.Server.Replica, Lag: s.lagOf(n.Name)}
+		Replica: s.Facts[n.Name].Value.Server.Replica, Lag: s.lagOf(n.Name), IsLoginRefused: s.Facts[n.Name].Value.Server.LoginError != ""}
 	return replicationStates[o.ReplicationState(s.Settings.HandoffTimeout)]
 }
 

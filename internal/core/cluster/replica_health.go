@@ -98,7 +98,7 @@ func (o ReplicaObservation) ReplicationState(maxLag time.Duration) ReplicaState 
 	r := o.Replica
 	isReceiverStopped := !r.Started && !r.Receiver
 	switch {
-	case o.IsAgentSilent || o.Server == ServerHung || o.Server == ServerUnknown:
+	case o.IsAgentSilent, o.IsLoginRefused, o.Server == ServerHung, o.Server == ServerUnknown:
 		return ReplicaStateUnknown
 	case o.Server != ServerUp || r.Source == "" && r.Foreign == "":
 		return ReplicaStateStopped
