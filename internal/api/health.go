@@ -87,7 +87,7 @@ func AssessHealth(st Status) Health {
 	h := Health{State: Healthy}
 	outage, isDown := st.findOutage()
 	serving, _ := st.findNode(st.servingNode())
-	_, isBlocked := serving.findCondition(cluster.WritesLocked, cluster.CommitsBlocked)
+	_, isBlocked := serving.findCondition(writeOutages...)
 	switch {
 	case isDown && (st.Store.Unreachable || st.Reason == cluster.Superseded || st.Phase == cluster.PhaseSteady && st.Verdict != nil && st.Verdict.Reason == cluster.StoreRolledBack):
 		h.State = HealthUnknown

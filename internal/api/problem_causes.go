@@ -22,6 +22,9 @@ var (
 		cluster.ReaderAddressUnbound, cluster.AwaitingPromises, cluster.NoEligibleCandidate, cluster.TooFewAckReplicas, cluster.AwaitingFence}
 )
 
+// writeOutages are the conditions of a serving primary on which no write completes.
+var writeOutages = []cluster.Reason{cluster.WritesLocked, cluster.CommitsBlocked, cluster.PrimaryReadOnly}
+
 // clientBlocks are the conditions of a primary whose clients wait or are refused.
 var clientBlocks = []cluster.Reason{cluster.WritesLocked, cluster.CommitsBlocked, cluster.TableLocked, cluster.RowsLocked, cluster.ConnectionsExhausted}
 

@@ -69,6 +69,7 @@ var manualRemedies = map[cluster.Reason]string{
 	cluster.MisconfiguredNode:      fixFindings,
 	cluster.UnfitAsPrimary:         fixFindings,
 	cluster.RejectedNoBinLog:       "enable the binary log for replicated transactions on that server",
+	cluster.PrimaryReadOnly:        "repair the agent's account or its password file",
 	cluster.AccountRefused:         "apply the fix from the message on the primary",
 	cluster.SiteMissing:            "set the node's site in the shared settings",
 	cluster.PrimaryIsNeverPromote:  "remove never: true, or restore a node that can take over",

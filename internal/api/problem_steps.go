@@ -190,7 +190,7 @@ func (st Status) hostSteps(reason cluster.Reason, n NodeStatus) []NextStep {
 	case cluster.DiskUnfit:
 		return []NextStep{newStep(StepCheck, "df -h").onHost(n.Name)}
 	case cluster.UnfitAsPrimary, cluster.MisconfiguredNode, cluster.AccountRefused, cluster.ReplicationTLS, cluster.GTIDsDisabled, cluster.SiteMissing,
-		cluster.ServerFilesDiffer, cluster.FirewallGateUnavailable, cluster.SettingsOutdated, cluster.ClonedServer, cluster.ConfigDiffers:
+		cluster.ServerFilesDiffer, cluster.FirewallGateUnavailable, cluster.SettingsOutdated, cluster.ClonedServer, cluster.ConfigDiffers, cluster.PrimaryReadOnly:
 		return []NextStep{newStep(StepCheck, "baton config check").onHost(n.Name)}
 	}
 	return nil

@@ -46,7 +46,7 @@ func (st Status) WhyUnsettled(maxLag time.Duration) (all []string) {
 	}
 	for _, n := range st.Nodes {
 		why := ""
-		block, isBlocked := n.findCondition(cluster.WritesLocked, cluster.CommitsBlocked)
+		block, isBlocked := n.findCondition(writeOutages...)
 		switch {
 		case n.RuntimeRole == RoleUnreachable:
 			why = "its agent does not respond"

@@ -73,7 +73,17 @@ func TestExpiredProbePassword_CausesNoFailover(t *testing.T) {
 // replicates, so no agent can query its own server. The replicas must keep acknowledging, and Baton
 // must not disconnect a replica only because its state is unknown.
 func TestChangedAgentPassword_CausesNoFailover(t *testing.T) {
-	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
+	l, _, _ := useSteadyLab(t, flavor.MariaDB)
+	testChangedAgentPassword(t, l)
+}
+
+func TestChangedAgentPassword_CausesNoFailoverOnMySQL(t *testing.T) {
+	t.Parallel()
+	testChangedAgentPassword(t, startLab(t, lab.Options{Flavor: flavor.MySQL, Witness: true, Defaults: true}))
+}
+
+func testChangedAgentPassword(t *testing.T, l *lab.Lab) {
+	ctx, primary := testContext(t), currentPrimary(t, l)
 	before, err := l.Agents.Status(ctx, primary)
 	if err != nil {
 		t.Fatal(err)
@@ -107,8 +117,15 @@ func TestChangedAgentPassword_CausesNoFailover(t *testing.T) {
 	}
 	assertSafetyGuarantees(t, v)
 	caller.expectResponse(t, replicaCheck, "", http.StatusServiceUnavailable, "")
-	caller.awaitStatus(t, agentURL(l, "http", primary)+"/primary", http.StatusOK)
+	waitForBatonOutput(t, l, primary, []string{"status", "-o", "json"}, `"replication": "unknown"`)
+	primaryCheck := agentURL(l, "http", primary) + "/primary"
+	caller.awaitStatus(t, primaryCheck, http.StatusOK)
+	execOn(t, l, primary, "SET GLOBAL read_only = ON")
+	caller.awaitStatus(t, primaryCheck, http.StatusServiceUnavailable)
+	waitForBatonOutput(t, l, primary, []string{"status"}, "clients cannot write", "primary-read-only")
+
 	alterUser(t, l, primary, "baton", "IDENTIFIED BY '"+l.Secrets.Agent+"'")
+	caller.awaitStatus(t, primaryCheck, http.StatusOK)
 	caller.awaitStatus(t, replicaCheck, http.StatusOK)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -24,7 +25,8 @@ const (
 // blockSignals passes the signs of blocked writes from the write probe and the resource checks to
 // reportBlockedWrites, which therefore sends no query to a healthy server.
 type blockSignals struct {
-	wake chan struct{}
+	wake       chan struct{}
+	isReadOnly atomic.Bool // only the write probe shows that the server is read-only
 
 	mu      sync.Mutex
 	outcome detect.WriteOutcome // of the last write probe
@@ -38,6 +40,12 @@ func (s *blockSignals) observeProbe(a detect.WriteAttempt) {
 		s.outcome, s.since = a.Outcome, a.StartedAt
 	}
 	s.wakeIf(a.Outcome == detect.WriteLocked || a.Outcome == detect.WriteAwaitsAck)
+}
+
+// observeReadOnly lets the write probe answer for a server whose status cannot be read.
+func (s *blockSignals) observeReadOnly(probe db.ProbeOutcome, server cluster.ServerFact) {
+	s.isReadOnly.Store(probe == db.VerdictReadOnly && server.LoginError != "")
+	s.wakeIf(s.isReadOnly.Load())
 }
 
 func (s *blockSignals) lastProbe() (detect.WriteOutcome, cluster.Instant) {
@@ -59,7 +67,7 @@ type writeBlock struct {
 }
 
 // reportBlockedWrites reports locks, missing acknowledgements and a lack of connections as
-// conditions. No decision depends on them.
+// conditions. No failover depends on them.
 func (h *Host) reportBlockedWrites(ctx context.Context) {
 	firstSeen := map[cluster.Reason]cluster.Instant{}
 	for clock.Sleep(ctx, blockPollInterval) {
@@ -71,7 +79,7 @@ func (h *Host) reportBlockedWrites(ctx context.Context) {
 			}
 		}
 		found, now := h.findWriteBlocks(ctx), clock.Now()
-		for _, reason := range []cluster.Reason{cluster.WritesLocked, cluster.CommitsBlocked, cluster.TableLocked, cluster.RowsLocked, cluster.ConnectionsExhausted} {
+		for _, reason := range []cluster.Reason{cluster.WritesLocked, cluster.CommitsBlocked, cluster.TableLocked, cluster.RowsLocked, cluster.ConnectionsExhausted, cluster.PrimaryReadOnly} {
 			block, isFound := found[reason]
 			since, wasFound := firstSeen[reason]
 			switch {
@@ -103,6 +111,10 @@ func (h *Host) findWriteBlocks(ctx context.Context) map[cluster.Reason]writeBloc
 	found, c := map[cluster.Reason]writeBlock{}, h.opts.ActiveConfig().Config
 	outcome, since := h.blocks.lastProbe()
 	age := clock.Now().Sub(since)
+	if outcome == detect.WriteExpectedError && h.blocks.isReadOnly.Load() {
+		found[cluster.PrimaryReadOnly] = writeBlock{detail: "the server is read-only, and its agent cannot log in to change that", age: age}
+		return found
+	}
 	switch outcome {
 	case detect.WriteAwaitsAck:
 		found[cluster.CommitsBlocked] = writeBlock{detail: "commits wait for a replica's acknowledgement", age: age}

@@ -31,7 +31,7 @@ func (h *Host) runWriteProbes(ctx context.Context) {
 	for next := range clock.Wakeups(ctx, nil) {
 		now := h.opts.ActiveConfig()
 		next.Reset(now.Config.Detection.Normal)
-		r, _ := h.executor.ClusterState()
+		r, facts := h.executor.ClusterState()
 		allowed := reconcile.PlanBackgroundWork(h.opts.Config.Node, r)
 		if !allowed.WriteProbes || !h.process.Alive() {
 			own, business, commits = detect.WriteProbeTracker{}, detect.WriteProbeTracker{}, blockedCommitDetector{}
@@ -72,6 +72,7 @@ func (h *Host) runWriteProbes(ctx context.Context) {
 		commits.observe(attempt, h.observer.isServerHung())
 		own = own.Observe(attempt).WithServerProgress(h.progress.lastProgress().ProgressExplainingSlowCommit().At)
 		h.blocks.observeProbe(attempt)
+		h.blocks.observeReadOnly(response.Verdict, facts[h.opts.Config.Node].Server)
 		stalls.observe(attempt, hang/2, now.Config.Detection.Normal)
 		if attempt.Outcome == detect.WriteDone {
 			h.lastWriteDuration.Store(int64(max(attempt.EndedAt.Sub(attempt.StartedAt), 1)))

@@ -197,6 +197,7 @@ const (
 	DiskUnfit                 Reason = "disk-unfit"            // the disk with the server's data is full or read-only
 	Degraded                  Reason = "degraded"              // a resource check exceeded its limit
 	CheckUnknown              Reason = "check-unknown"         // the value for a resource check cannot be measured
+	PrimaryReadOnly           Reason = "primary-read-only"     // the primary rejects writes, and its agent cannot log in
 	WritesLocked              Reason = "writes-locked"         // a session holds a lock that blocks all writes
 	RowsLocked                Reason = "rows-locked"           // sessions on the primary wait for row locks
 	TableLocked               Reason = "table-locked"          // sessions on the primary wait for a table's metadata lock

@@ -31,7 +31,7 @@ func WhyCannotServeWrites(in Input) string {
 		return terms.Sprintf("the primary is %s, this is %s", r.Primary, in.Self)
 	case in.Host.Gate != GateOpenLeased:
 		return terms.SelectMessage("the gate is not open for clients that write", "the gate is not open for clients")
-	case ServingEpoch(in) != r.Epoch:
+	case ServingEpoch(in) != r.Epoch, len(in.LocalFact.FindConditions(cluster.PrimaryReadOnly)) > 0:
 		return terms.SelectMessage("this server does not accept writes now", "the service does not accept clients now")
 	}
 	return ""
