@@ -113,6 +113,7 @@ var rotatingTests = []string{
 	"TestRollingUpgradeAndDowngrade_KeepPrimaryWithExternalStore/with_tls",
 	"TestSSO_WorksWithRealBrowserAndProvider",
 	"TestScenarioScripts_PassOnRealServers",
+	"TestScheduledEvents_AreDisabledOnFormerPrimaryAfterPowerLoss",
 	"TestSeries_ChartDataMatchesLoadAndSurvivesAgentRestart",
 	"TestServerUpgrade_FailoverPromotesOlderReplica",
 	"TestService_AgentsCanBeStoppedReconfiguredAndRemoved",

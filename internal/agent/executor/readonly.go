@@ -184,10 +184,15 @@ func (h *Host) setReadOnlyInNewSession(ctx context.Context, killClientSessions b
 		return fmt.Errorf("enable read_only: %w", err)
 	}
 
+	h.disableScheduledEvents(ctx, session)
+	return nil
+}
+
+// disableScheduledEvents only logs a failure, because one event must not stop a change of the role.
+func (h *Host) disableScheduledEvents(ctx context.Context, session db.Session) {
 	if _, err := session.DisableScheduledEvents(ctx); err != nil {
 		h.Log.Warn("failed to disable the scheduled events", "err", err)
 	}
-	return nil
 }
 
 // observeAfterFence queries the server's state again after fencing, so that the node's next

@@ -167,6 +167,10 @@ func (h *Host) replicateFrom(ctx context.Context, session db.Session, s reconcil
 		// cannot be fetched again, because the local relay log is their only copy.
 		source.KnownGTIDs = sourceFact.Executed.Subtract(sourceFact.Purged.Subtract(peers[h.Self].Server.Executed))
 	}
+	if peers[h.Self].Server.Replica.Source == "" {
+		// A restarted primary and a restored backup were never fenced, so their events are still enabled.
+		h.disableScheduledEvents(ctx, session)
+	}
 	if err := session.ReplicateFrom(ctx, source); err != nil {
 		return node.StepResult{}, err // the error already names the source
 	}

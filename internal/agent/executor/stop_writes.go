@@ -52,9 +52,7 @@ func (h *Host) stopWrites(ctx context.Context, session db.Session, a stopWritesA
 
 	// Scheduled events run inside the server, where the firewall gate cannot block them. The next
 	// primary enables them again.
-	if _, err := session.DisableScheduledEvents(ctx); err != nil {
-		h.Log.Warn("failed to disable the scheduled events", "err", err)
-	}
+	h.disableScheduledEvents(ctx, session)
 	held := h.Time.Now()
 	end := h.BeginTimelineEvent(timeline.StepSuspendClients)
 	defer func() { end(err) }()

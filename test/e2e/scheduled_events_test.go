@@ -1,0 +1,33 @@
+//go:build lab
+
+package e2e_test
+
+import (
+	"testing"
+
+	"github.com/baton-db/baton/internal/core/flavor"
+	"github.com/baton-db/baton/test/lab"
+)
+
+// A server that restarts is read-only without fencing, which would have disabled its events.
+func TestScheduledEvents_AreDisabledOnFormerPrimaryAfterPowerLoss(t *testing.T) {
+	t.Parallel()
+	for _, flavorName := range []string{flavor.MySQL, flavor.MariaDB} {
+		t.Run(flavorName, func(t *testing.T) {
+			l := startLab(t, lab.Options{Flavor: flavorName, Defaults: true, Witness: true, Settings: []string{"event_scheduler=ON"}})
+			old := currentPrimary(t, l)
+			next := replicaNames(l, old)[0]
+			execOn(t, l, old, "CREATE EVENT app.nightly ON SCHEDULE EVERY 1 DAY STARTS NOW() + INTERVAL 1 DAY DO DELETE FROM app.writes")
+			awaitValue(t, l, next, "SELECT COUNT(*) FROM baton.events", "1")
+			mustInjectFault(t, l, "power", old)
+			waitUntilPrimary(t, l, next)
+			_, err := l.Faults.Heal(testContext(t))
+			noError(t, err)
+			waitSteady(t, l)
+
+			const state = "SELECT CONCAT(status = 'ENABLED', ' ', @@event_scheduler) FROM information_schema.events"
+			awaitValue(t, l, next, state, "1 ON")
+			awaitValue(t, l, old, state, "0 ON")
+		})
+	}
+}
