@@ -20,6 +20,10 @@ var scheduledEvents = map[string]struct{ definer, status, charset, literal, text
 	"disabled": {"app", "DISABLE", "utf8mb4", "expiré", "expiré"},
 }
 
+// isReadOnlySQL is false while the server becomes read-only. MySQL sets read_only first and super_read_only
+// second, and an administrator's waiting statement runs between the two.
+const isReadOnlySQL = "CONCAT(@@read_only) NOT IN ('0', 'OFF') AND NOT EXISTS (SELECT 1 FROM information_schema.processlist WHERE info = 'SET GLOBAL super_read_only = ON')"
+
 // eventSchema returns the statements that create the events. They have their own database, because
 // they continue to write while the clients' tables are compared.
 func eventSchema(s Server) []string {
@@ -30,7 +34,7 @@ func eventSchema(s Server) []string {
 			e.definer = "app" // there, Baton cannot keep an administrator's event from writing
 		}
 		statements = append(statements, "SET NAMES "+e.charset, fmt.Sprintf("CREATE DEFINER = %s EVENT jobs.%s ON SCHEDULE EVERY 1 SECOND %s "+
-			"DO INSERT INTO jobs.runs VALUES (UUID(), '%[2]s', @@socket, @@read_only, '%[4]s')", e.definer, name, e.status, e.literal))
+			"DO INSERT INTO jobs.runs VALUES (UUID(), '%[2]s', @@socket, "+isReadOnlySQL+", '%[4]s')", e.definer, name, e.status, e.literal))
 	}
 	return statements
 }
@@ -57,7 +61,7 @@ func readSchedule(ctx context.Context, l *lab.Lab, node string) (check.Schedule,
 	for _, row := range events {
 		s.Events[row[0]] = check.Event{IsEnabled: row[1] == "ENABLED", Definition: strings.Join(row[2:], "|")}
 	}
-	runs, err := queryRows(ctx, db, "SELECT uuid, event, socket, read_only IN ('0', 'OFF'), note FROM jobs.runs")
+	runs, err := queryRows(ctx, db, "SELECT uuid, event, socket, read_only = '0', note FROM jobs.runs")
 	for _, row := range runs {
 		s.Runs[row[0]] = check.EventRun{Event: row[1], Node: filepath.Base(filepath.Dir(row[2])),
 			WasReadOnly: row[3] == "0", HasCorrectText: row[4] == scheduledEvents[row[1]].text}
