@@ -34,7 +34,7 @@ type Step struct {
 var (
 	problemPattern = regexp.MustCompile(`^  (critical|warning|notice) +(?:if a failover were needed: )?(?:((?:(?:\w+\d|witness)(?:, )?)+): )?([a-z-]+)`)
 	stepPattern    = regexp.MustCompile(`^    (check|repair|manual|wait|last-resort) +(.*)`)
-	backupPattern  = regexp.MustCompile(`^# (?:on|a reclone of) (\w+)\b.*restore a backup`)
+	backupPattern  = regexp.MustCompile(`^# (?:on|a reclone of) (\w+)\b.*restore (?:.* from )?a backup`)
 	placePattern   = regexp.MustCompile(`# (SQL )?on (\w+)`)
 )
 
