@@ -24,7 +24,8 @@ type pool struct {
 	out      io.Writer
 	verbose  bool
 	rotation int
-	dir      string // holds the test binaries and the labs' templates
+	dir      string // holds the test binaries
+	cacheDir string // holds the labs' templates, which need the file system of dataDir for hard links
 	dataDir  string // holds the temporary files of the tests; empty for the default
 	start    time.Time
 
@@ -85,6 +86,10 @@ func (p *pool) run(jobs []poolJob, slots int) (err error) {
 		return err
 	}
 	defer os.RemoveAll(p.dir)
+	if p.cacheDir, err = os.MkdirTemp(p.dataDir, "baton-pool"); err != nil {
+		return err
+	}
+	defer os.RemoveAll(p.cacheDir)
 	// The compiler runs first, because it would slow down the labs.
 	for _, j := range jobs {
 		if err := p.compile(j.tests[0].pkg); err != nil {
@@ -180,7 +185,7 @@ func (p *pool) command(j poolJob) (cmd *exec.Cmd, names []string) {
 	}
 	cmd = exec.Command("/proc/self/exe", args...)
 	cmd.Dir = pkg
-	cmd.Env = append(cmd.Environ(), raceOptions, testsuite.CacheEnv+"="+p.dir, fmt.Sprintf("%s=%d", testsuite.RotationEnv, p.rotation))
+	cmd.Env = append(cmd.Environ(), raceOptions, testsuite.CacheEnv+"="+p.cacheDir, fmt.Sprintf("%s=%d", testsuite.RotationEnv, p.rotation))
 	// The systemd hosts and the demo show what a user gets, so they keep the disk and Go's defaults.
 	if pkg != systemdPackage && pkg != demoPackage {
 		cmd.Env = append(cmd.Env, "TMPDIR="+cmp.Or(p.dataDir, os.TempDir()), "GOGC=300")
