@@ -56,6 +56,9 @@ type ServerFact struct {
 	DiscardsRelayLog bool `json:"discards_relay_log,omitempty"`
 	// ReadOnly is true only if the agent has read from the running server that it is read-only.
 	ReadOnly bool `json:"read_only,omitempty"`
+	// OnlyAdminsCanWrite is true if MySQL has read_only without super_read_only. Such a server is not
+	// fenced, and does not serve applications either.
+	OnlyAdminsCanWrite bool `json:"only_admins_can_write,omitempty"`
 	// WriteError is set if the write probe (the agent's periodic test write) has failed for the
 	// time in timing.hang. Waiting for a semi-sync acknowledgement does not count as a failure.
 	WriteError string `json:"cannot_write,omitempty"`
@@ -268,3 +271,6 @@ func OtherServerUUIDs(self NodeName, facts map[NodeName]Fact) (uuids []string) {
 	slices.Sort(uuids)
 	return uuids
 }
+
+// RejectsClientWrites reports whether an ordinary account gets error 1290.
+func (s ServerFact) RejectsClientWrites() bool { return s.ReadOnly || s.OnlyAdminsCanWrite }

@@ -44,6 +44,6 @@ func (e stepEffect) applyTo(s *cluster.ServerFact) {
 	case reconcile.StepPromote:
 		s.SemiSyncSource.Enabled, s.SemiSyncSource.Active, s.SemiSyncSource.WeakSetting = e.step.On, e.step.On, ""
 	case reconcile.StepSetWritable:
-		s.ReadOnly = false
+		s.ReadOnly, s.OnlyAdminsCanWrite = false, false
 	}
 }

@@ -95,7 +95,7 @@ func (in Input) stateAfterStep(s Step) Input {
 	case StepSemiSyncReplica:
 		srv.Replica.SemiSync = s.On
 	case StepSetWritable, StepSetReadOnly:
-		srv.ReadOnly = s.StepKind == StepSetReadOnly
+		srv.ReadOnly, srv.OnlyAdminsCanWrite = s.StepKind == StepSetReadOnly, false
 	case StepWriteEpochMarker:
 		in.LocalFact.MarkerAckedEpoch = s.Epoch
 	case StepUnblockPaths:

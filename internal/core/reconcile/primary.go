@@ -193,15 +193,15 @@ func planServingClients(in Input, plan *Plan) {
 		return
 	}
 
-	if srv.ReadOnly && hasUnexpectedAckers {
+	if srv.RejectsClientWrites() && hasUnexpectedAckers {
 		plan.WaitReason = "blocking replication to replicas that might acknowledge but are not in the ack set"
 		return
 	}
-	if srv.ReadOnly && want && !srv.SemiSyncSource.IsEnforced() {
+	if srv.RejectsClientWrites() && want && !srv.SemiSyncSource.IsEnforced() {
 		plan.WaitReason = "enabling semi-synchronous replication before accepting writes"
 		return
 	}
-	if srv.ReadOnly {
+	if srv.RejectsClientWrites() {
 		plan.addStep(LaneServer, Step{StepKind: StepSetWritable, Epoch: r.Epoch, On: mustSkipGTIDSequenceNumbers(in) || couldReuseSequenceNumbers(in)})
 		return
 	}

@@ -78,7 +78,7 @@ func ServingEpoch(in Input) cluster.Epoch {
 	if r.Primary != in.Self || !in.Lease.IsValid(r.Epoch, in.Now) || in.Host.Gate != GateOpenLeased {
 		return 0
 	}
-	if srv.State != cluster.ServerUp || srv.ReadOnly || canStillReceiveFromSource(in) {
+	if srv.State != cluster.ServerUp || srv.RejectsClientWrites() || canStillReceiveFromSource(in) {
 		return 0
 	}
 	return r.Epoch

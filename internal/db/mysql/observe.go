@@ -74,7 +74,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 		UUID:     v["uuid"],
 		Purged:   o.History.Base,
 		ID:       uint32(sqlbase.ParseNumber(v["server_id"])),
-		ReadOnly: readOnly,
+		ReadOnly: readOnly, OnlyAdminsCanWrite: sqlbase.IsOn(v["plain_read_only"]) && !sqlbase.IsOn(v["read_only"]),
 		Durable:  sqlbase.IsOn(v["durable"]),
 		Executed: executed,
 		SemiSyncSource: cluster.SemiSyncFact{
