@@ -3,6 +3,7 @@ package sqlbase
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -37,7 +38,7 @@ func (s *Server) importCommitDelayFile() error {
 	if err := atomicfile.ReadJSON(path, &old); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
-		return err
+		return fmt.Errorf("%s: %w", filepath.Base(path), err)
 	}
 	wait := temporaryChange{Original: uint64(old.Original.Wait.Microseconds())}
 	for _, d := range old.Waits {

@@ -59,7 +59,7 @@ func (s *Server) loadTemporarySettings() {
 	case err == nil:
 		maps.Copy(t.changes, saved)
 	case !errors.Is(err, fs.ErrNotExist):
-		t.loadErr = err
+		t.loadErr = fmt.Errorf("%s: %w", temporarySettingsFile, err)
 	}
 	t.loadErr = errors.Join(t.loadErr, s.importCommitDelayFile())
 }
@@ -111,7 +111,7 @@ func (s *Server) RestoreSettings(ctx context.Context) error {
 	defer t.mu.Unlock()
 	if err := t.loadErr; err != nil {
 		t.loadErr = nil
-		return fmt.Errorf("read the saved server settings: %w; compare the global variables with the option files", err)
+		return fmt.Errorf("read the saved server settings in %s: %w; compare the global variables with the option files", s.StateDir, err)
 	}
 	return s.restoreUnused(ctx, slices.Sorted(maps.Keys(t.changes)))
 }
