@@ -28,7 +28,9 @@ func TestBufferPoolWarmUp_ReducesDiskReadsAfterSwitchover(t *testing.T) {
 }
 
 func testPreheatReducesDiskReads(t *testing.T, flavorName string) {
-	l, ctx := startLab(t, lab.Options{Flavor: flavorName}), testContext(t)
+	// The automatic comparison after a reclone would load the table into the buffer pools.
+	settings := map[string]any{"verify": map[string]any{"exclude": []string{"app.big"}}}
+	l, ctx := startLab(t, lab.Options{Flavor: flavorName, ExtraConfig: settings}), testContext(t)
 	primary := currentPrimary(t, l)
 	rest := replicaNames(l, primary)
 	if err := fillBigTable(ctx, l, primary); err != nil {
@@ -42,6 +44,7 @@ func testPreheatReducesDiskReads(t *testing.T, flavorName string) {
 		// pages. Reclone both replicas so that their page layouts match.
 		for _, n := range rest {
 			mustRunBaton(t, l, primary, "rejoin", n, "--reclone", "--drop-old", "--yes")
+			waitSteady(t, l) // the next reclone needs this replica in the ack set
 		}
 	}
 	read := func(node string, count int) readStats {
