@@ -312,14 +312,7 @@ func TestBackfill_SkipsTruncatedTransaction(t *testing.T) {
 	p.primary.Exec(t, "INSERT INTO app.t VALUES (2, 'torn'), (3, 'torn')")
 	p.primary.Kill(t)
 	log := p.primary.binaryLog(t)
-	last := log.Files[len(log.Files)-1]
-	info, err := os.Stat(last)
-	if err == nil {
-		err = os.Truncate(last, info.Size()-10) // truncate the commit event
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	dbtest.TruncateLastCommit(t, log.Files[len(log.Files)-1], 10)
 	if tail := p.replica.backfillFrom(t, log); tail.Transactions != 1 || !strings.Contains(tail.Truncation, "0-1-") {
 		t.Errorf("got %d transactions, truncation: %s", tail.Transactions, tail.Truncation)
 	}

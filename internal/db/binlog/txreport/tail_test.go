@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/db/binlog"
+	"github.com/baton-db/baton/internal/db/dbtest"
 )
 
 // buildLog builds a binary log with one 100-byte event for each given type.
@@ -160,9 +161,10 @@ func testCopyLogTail(t *testing.T, p serverPair) {
 		t.Fatal(err)
 	}
 	cut := filepath.Join(t.TempDir(), "bin.000001")
-	if err := os.WriteFile(cut, whole[:len(whole)-20], 0o600); err != nil { // truncate inside the last commit event
+	if err := os.WriteFile(cut, whole, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	dbtest.TruncateLastCommit(t, cut, 20)
 	j.Files = []string{cut}
 	if logged, err := j.TransactionsAfterGTIDs(t.Context(), held); err != nil || logged.Count != 1 {
 		t.Errorf("log truncated in its last transaction: got %d transactions, %v, %v; want 1", logged.Count, logged.DecoderErrors, err)
