@@ -4,7 +4,6 @@ package e2e_test
 
 import (
 	"encoding/json"
-	"fmt"
 	"testing"
 
 	"github.com/baton-db/baton/internal/core/flavor"
@@ -87,7 +86,11 @@ func crashWithUnreplicatedWrites(t *testing.T, l *lab.Lab, also string) (lab.Ver
 	if err := c.WaitForAckOnEachHost(ctx, 0); err != nil {
 		t.Fatal(err)
 	}
-	stallReplicasUntilBehind(t, l, c, old)
+	noError(t, l.Replication.Stall(ctx, old))
+	const maxWritesInFlight = 50 // these may have reached the replicas before the stall
+	acked := 0
+	_, err = c.WaitForAck(ctx, c.Now(), func(load.Ack) bool { acked++; return acked > minUnreplicatedWrites+maxWritesInFlight })
+	noError(t, err)
 	for _, name := range []string{also, "crash"} {
 		if name == "" {
 			continue
@@ -126,40 +129,4 @@ func crashWithUnreplicatedWrites(t *testing.T, l *lab.Lab, also string) (lab.Ver
 
 	t.Logf("%d writes acknowledged, %d lost, outage %.0f ms; %s", v.Acknowledged, v.Lost, v.OutageMS, s.BackFill)
 	return v, *s.BackFill
-}
-
-// stallReplicasUntilBehind stalls replication until every replica lacks at least
-// minUnreplicatedWrites acknowledged writes. It retries because on a busy machine the replicas may
-// reconnect too early.
-func stallReplicasUntilBehind(t *testing.T, l *lab.Lab, c *load.Client, primary string) {
-	t.Helper()
-	ctx := testContext(t)
-	for try := 1; ; try++ {
-		if err := l.Replication.Stall(ctx, primary); err != nil {
-			t.Fatal(err)
-		}
-		acked := 0
-		if _, err := c.WaitForAck(ctx, c.Now(), func(load.Ack) bool { acked++; return acked > minUnreplicatedWrites+50 }); err != nil {
-			t.Fatal(err)
-		}
-		behind := true
-		for _, n := range replicaNames(l, primary) {
-			text, err := l.Servers.QueryValue(ctx, n, "SELECT COUNT(*) FROM app.writes")
-			var has int
-			if err == nil {
-				_, err = fmt.Sscan(text, &has)
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			behind = behind && len(c.Journal().Acks) >= has+minUnreplicatedWrites
-		}
-
-		switch {
-		case behind:
-			return
-		case try == 10:
-			t.Fatal("failed to stall replication: the replicas reconnected in all 10 attempts")
-		}
-	}
 }

@@ -109,9 +109,17 @@ func (r *Replication) checkReplica(ctx context.Context, replica, primary string)
 const stallCutName = "stall"
 
 // Stall drops the packets from the node on its existing replication connections, and on no others.
-// The replicas do not notice for several seconds. Until they reconnect, new transactions exist only
-// on the node.
+// It also locks the replication account on that server, so that the replicas cannot reconnect when
+// they notice. New transactions then exist only on the node. The account stays locked after Resume.
 func (r *Replication) Stall(ctx context.Context, node string) error {
+	accounts, err := r.servers.QueryValue(ctx, node,
+		"SELECT GROUP_CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user WHERE user = '"+replicationUser+"'")
+	if err != nil {
+		return err
+	}
+	if err := r.servers.Exec(ctx, node, "SET sql_log_bin = 0", "ALTER USER "+accounts+" ACCOUNT LOCK"); err != nil {
+		return err
+	}
 	replicas, err := r.servers.queryRows(ctx, node,
 		"SELECT host AS host FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'")
 	if err != nil {
