@@ -161,18 +161,18 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	a.certificates = &certificates.Manager{ActiveConfig: a.activeConfigWithoutPasswords, Wall: a.Wall, OnInstalled: func() { reportCertificateExpiry(env) }, Log: a.Log}
 	a.apiServer = a.newAPIServer()
 	a.diagnostics.viewer = a.apiServer.InProcessClientFor(auth.Principal{Name: "support-bundle", Role: auth.Viewer})
-	a.recorder = timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: bootID(), Now: clock.Now, WallNow: time.Now,
+	a.recorder = timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: bootID(), Now: env.clock.Now, WallNow: time.Now,
 		Service: c.IsService(), Recovery: a.recovery.History()})
 	a.dnsZone = endpointmgr.OpenDNSZone(c, a.Log)
-	a.voter = &leasekeeper.Voter{Settings: a.settings, StartedAt: clock.Now(), IsStoreReachable: func(now cluster.Instant) bool {
+	a.voter = &leasekeeper.Voter{Clock: a.clock, Settings: a.settings, StartedAt: env.clock.Now(), IsStoreReachable: func(now cluster.Instant) bool {
 		unreachable, _ := a.storeLiveness.state(now)
 		return !unreachable
 	}, OnHeartbeat: func(from cluster.NodeName, b node.Heartbeat) {
-		now := clock.Now()
+		now := env.clock.Now()
 		a.recovery.RecordHeartbeat(from, now)
 		a.tryPostEvent(func(l *mainLoop) { l.node.ReceiveHeartbeat(from, b, now) })
 	}}
-	a.peers = &leasekeeper.Peers{Self: c.Node, Settings: a.settings, LocalVoter: a.voter, Log: a.Log,
+	a.peers = &leasekeeper.Peers{Clock: a.clock, Self: c.Node, Settings: a.settings, LocalVoter: a.voter, Log: a.Log,
 		OnExpiryReport: func(from cluster.NodeName, token cluster.Revision, now cluster.Instant) {
 			a.tryPostEvent(func(l *mainLoop) { l.node.RecordLeaseExpiryReport(from, token, now) })
 		},

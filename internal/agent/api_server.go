@@ -191,9 +191,9 @@ func (m *storeMonitor) pollStoreStatus(ctx context.Context) {
 	var members cluster.StoreFact
 	clock.RunEvery(ctx, 2*time.Second, func() {
 		call, cancel := context.WithTimeout(ctx, time.Second)
-		if m.store.member != nil || status.Members == 0 || clock.Now().Sub(polledAt) >= externalStorePollInterval {
+		if m.store.member != nil || status.Members == 0 || m.clock.Now().Sub(polledAt) >= externalStorePollInterval {
 			status, members = m.store.readStatus(call, m.Config.Nodes)
-			polledAt = clock.Now()
+			polledAt = m.clock.Now()
 		}
 		status, members := status, members // copy both values, because the main loop reads them later
 		if m.store.member != nil {
@@ -203,7 +203,7 @@ func (m *storeMonitor) pollStoreStatus(ctx context.Context) {
 		}
 		cancel()
 		r := m.clusterRecord()
-		now := clock.Now()
+		now := m.clock.Now()
 		if r.Epoch != epoch || r.Phase != cluster.PhaseSteady {
 			epoch, updatesUntil = r.Epoch, now.Add(historyUpdateWindow)
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/monitor/timeline"
-	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // newClientConnectionTracker creates the tracker of client connections, or returns nil if no
@@ -57,7 +56,7 @@ func (a *hostInspector) ConnectionTable(context.Context) (api.ConnectionTable, e
 		return l, nil
 	}
 
-	known, now := k.Snapshot(), clock.Now()
+	known, now := k.Snapshot(), a.clock.Now()
 	l.Limit, l.Untracked, l.StaleReason = k.Limit, known.Overflow, known.Why
 	if known.At == 0 {
 		return l, nil

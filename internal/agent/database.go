@@ -30,7 +30,7 @@ func newDatabaseHost(h *hostComponents) (*databaseHost, error) {
 		Loop: databaseEvents{h.environment}, Executor: h.executor, ClusterState: h.latestClusterState,
 		ClientTraffic: fencedTrafficScope(c), OtherServers: otherServerAddrs(c), ServerTLS: h.serverTLS(c.Node), DiscoverPorts: h.discoverPorts,
 		PeerLink: func() *peer.Link { return h.peerLink }, OpenPeerStream: h.openPeerStream,
-		StopAgent: func(cause error) { h.stopAgent(cause) }, Timeline: h.recorder, Wall: h.Wall, Log: h.Log})
+		StopAgent: func(cause error) { h.stopAgent(cause) }, Timeline: h.recorder, Clock: h.clock, Wall: h.Wall, Log: h.Log})
 	return &databaseHost{h, d}, err
 }
 

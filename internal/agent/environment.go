@@ -12,6 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // environment is what the workers in this package share: the configuration, the latest cluster
@@ -24,6 +25,7 @@ type environment struct {
 	settings      cluster.Settings
 	runningConfig atomic.Pointer[config.Active]
 	incarnation   string // random ID that changes at every agent start
+	clock         clock.Clock
 	Log           *slog.Logger
 	Wall          func() time.Time
 	recorder      *timeline.Recorder

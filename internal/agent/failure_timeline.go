@@ -8,7 +8,6 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/monitor/timeline"
-	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // lastResponse is the time of a successful probe, and the interval until the next probe.
@@ -44,7 +43,7 @@ func (a *lastResponseTimes) get(n cluster.NodeName) lastResponse {
 func (l *mainLoop) recordMissedLeaseRenewals() {
 	r, lease := l.node.Cache.Record, l.node.Cache.Lease
 	seen := l.voter.CurrentVote().LastContactWithHolder(lease)
-	late := clock.Now().Sub(seen) > l.node.Settings.RenewInterval+2*l.node.Settings.StoreTimeout
+	late := l.clock.Now().Sub(seen) > l.node.Settings.RenewInterval+2*l.node.Settings.StoreTimeout
 	if last := l.lastResponses.get(r.Primary); last.at.Sub(seen) <= max(lease.Length, l.node.Settings.Lease) {
 		l.lastResponseInLease = last // a server may respond later, for example after a reboot, but it cannot serve then
 	}

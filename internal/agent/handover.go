@@ -91,7 +91,7 @@ type handoverState struct {
 
 func evaluateHandover(l *mainLoop, requestID, why string) handoverState {
 	r := l.node.Cache.Record
-	unreachable, _ := l.storeLiveness.state(clock.Now())
+	unreachable, _ := l.storeLiveness.state(l.clock.Now())
 	switch {
 	case l.node.Cache.RecordRev == 0:
 		return handoverState{done: true}

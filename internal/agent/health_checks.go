@@ -15,7 +15,7 @@ import (
 
 // runHealthChecks runs the resource health checks until ctx is cancelled.
 func runHealthChecks(ctx context.Context, env *environment, host healthcheck.Host) {
-	healthcheck.Run(ctx, healthcheck.Options{Node: env.Config.Node, Host: host, Log: env.Log,
+	healthcheck.Run(ctx, healthcheck.Options{Node: env.Config.Node, Host: host, Clock: env.clock, Log: env.Log,
 		Config: func() (config.Health, map[string]config.Secret) {
 			active := env.activeConfig()
 			return active.Config.Health, active.Passwords.Prometheus

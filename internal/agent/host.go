@@ -155,7 +155,7 @@ func newExecutor(h *hostComponents) *executor.Host {
 	c := h.Config
 	return &executor.Host{
 		Self: c.Node, Settings: func() cluster.Settings { return h.activeConfig().Settings }, Log: h.Log,
-		Time: executor.RealRuntime{}, BeginTimelineEvent: h.recorder.StartStepTimer,
+		Time: executor.RealRuntime{Clock: h.clock}, BeginTimelineEvent: h.recorder.StartStepTimer,
 		Sockets:      clientSockets{fencedTrafficScope(c), &h.discoveredPorts},
 		PendingConns: &clientconn.PendingConns{Scope: fencedTrafficScope(c), At: writerVIPAddrPorts(c), Gate: h.firewall},
 		OnFenced: func(e cluster.Epoch) {

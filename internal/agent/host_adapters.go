@@ -127,6 +127,7 @@ type ExpiringVIPSet interface {
 type vipAdapter struct {
 	*vip.Set
 	setCondition func(cluster.Reason, string)
+	clock        clock.Clock
 	log          *slog.Logger
 	// knownFree returns the VIPs if no other host can be answering for them, so that they need no
 	// probe. Otherwise it returns nil. The field may be nil.
@@ -148,7 +149,7 @@ func (v *vipAdapter) probePossiblyUsedVIPs(ctx context.Context) (vip.ProbeResult
 	found := vip.ProbeResults{}
 	if v.knownFree != nil {
 		for _, ip := range v.knownFree() {
-			found[ip] = vip.ProbeResult{At: clock.Now()}
+			found[ip] = vip.ProbeResult{At: v.clock.Now()}
 		}
 	}
 	if len(found) > 0 {

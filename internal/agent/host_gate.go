@@ -77,7 +77,7 @@ func (h *hostComponents) initVIPSet() error {
 		return err
 	}
 	h.writerVIPs = set
-	h.vip = &vipAdapter{Set: set, log: h.Log, setCondition: func(why cluster.Reason, detail string) {
+	h.vip = &vipAdapter{Set: set, clock: h.clock, log: h.Log, setCondition: func(why cluster.Reason, detail string) {
 		h.postEvent(func(l *mainLoop) { l.setConditionDetailOfSource(why, "bind", detail) })
 	}}
 	return nil

@@ -133,7 +133,7 @@ func (p *listenErrors) setAndDescribeAll(address, problem string) string {
 
 // serveHTTP serves HTTP on every address in http.listen until ctx is cancelled.
 func serveHTTP(ctx context.Context, env *environment, apiServer *server.Server, status *statusCache, retryInterval time.Duration) {
-	h := web.Handler(web.Options{Public: public.Handler(env.Config.Cluster, status, clock.Now, env.Log),
+	h := web.Handler(web.Options{Public: public.Handler(env.Config.Cluster, status, env.clock.Now, env.Log),
 		API: apiServer, Authenticator: newAuthenticator(env, apiServer), Now: env.Wall, Log: env.Log, MarkLongLived: public.MarkConnLongLived, Provider: web.NewOIDCProvider(env.Config.HTTP.Login),
 		InstalledClusters: installed.List})
 	serveWithRetry(ctx, env, env.Config.HTTP.Listen, retryInterval, cluster.HTTPNotListening,

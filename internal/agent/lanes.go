@@ -28,6 +28,7 @@ type stepQueueRunner struct {
 	performStep func(ctx context.Context, s reconcile.Step) (node.StepResult, error)
 	results     chan stepResult
 	timeline    *timeline.Recorder
+	clock       clock.Clock
 	log         *slog.Logger
 
 	cancelFuncs  map[reconcile.Lane]context.CancelFunc
@@ -59,11 +60,11 @@ func (l *stepQueueRunner) startStep(ctx context.Context, s reconcile.Step) {
 	l.runningSteps.Add(1)
 	go func() {
 		defer l.runningSteps.Done()
-		begun := clock.Now()
+		begun := l.clock.Now()
 		seen, err := l.performStep(ctx, s)
 		abandoned := ctx.Err() != nil
 		cancel(nil)
-		took := clock.Now().Sub(begun)
+		took := l.clock.Now().Sub(begun)
 		switch {
 		case err == nil:
 			span.End(timeline.OutcomeOK, "")

@@ -30,6 +30,7 @@ import (
 // events.
 type mainLoop struct {
 	node      node.Node // this node's observations and the decisions based on them
+	clock     clock.Clock
 	log       *slog.Logger
 	wallClock func() time.Time
 
@@ -120,9 +121,9 @@ func (l *mainLoop) drainEvents(events <-chan loopEvent) {
 }
 
 func (l *mainLoop) onStepResult(result stepResult) {
-	l.stepQueues.finishStep(result, clock.Now())
+	l.stepQueues.finishStep(result, l.clock.Now())
 	if result.err != nil {
-		l.node.RecordStepFailure(result.step, clock.Now())
+		l.node.RecordStepFailure(result.step, l.clock.Now())
 	}
 	l.node.ApplyStepResult(result.step, result.result)
 	if result.step.StepKind == reconcile.StepFence && result.result.FencedEpoch != 0 {
@@ -133,7 +134,7 @@ func (l *mainLoop) onStepResult(result stepResult) {
 // tick runs one iteration: it evaluates the current state, starts the resulting actions, and
 // returns the delay until the next iteration.
 func (l *mainLoop) tick(ctx context.Context) time.Duration {
-	now := clock.Now()
+	now := l.clock.Now()
 	l.recordMissedLeaseRenewals()
 	l.reportReadProbeErrors()
 	in := l.tickInput(now)
@@ -179,7 +180,7 @@ func (l *mainLoop) tick(ctx context.Context) time.Duration {
 	if l.node.ShuttingDown && l.node.Cache.Record.Primary != l.node.Self && !l.stepQueues.HasRunningSteps() {
 		l.onResigned()
 	}
-	return max(wake.Sub(clock.Now()), time.Millisecond)
+	return max(wake.Sub(l.clock.Now()), time.Millisecond)
 }
 
 // tickInput returns the inputs of a loop iteration that do not arrive as events.
@@ -245,7 +246,7 @@ func (l *mainLoop) onClusterRecord(r cluster.Record, rev cluster.Revision) {
 	if r.Epoch >= l.node.Cache.NewestEpoch {
 		l.voter.Update(r, l.node.Cache.Lease)
 	}
-	switch l.node.ReceiveRecord(r, rev, clock.Now()) {
+	switch l.node.ReceiveRecord(r, rev, l.clock.Now()) {
 	case node.RecordUnchanged:
 		return
 	case node.RecordStale:

@@ -6,7 +6,6 @@ import (
 	"github.com/baton-db/baton/internal/agent/membership"
 	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // membershipStoreAdapter implements membership.Store.
@@ -35,7 +34,7 @@ func (a membershipAgentAdapter) Primary(ctx context.Context) (cluster.NodeName, 
 
 func (a membershipAgentAdapter) IsStoreUnreachable(ctx context.Context) (bool, error) {
 	return callInMainLoop(ctx, a.environment, func(l *mainLoop) bool {
-		unreachable, _ := l.storeLiveness.state(clock.Now())
+		unreachable, _ := l.storeLiveness.state(a.clock.Now())
 		return unreachable
 	})
 }

@@ -12,7 +12,7 @@ import (
 
 // newNodeWatchers returns a watcher for every other data node, connected to the main loop.
 func newNodeWatchers(env *environment, lastResponses *lastResponseTimes, c *config.Config) ([]*nodewatch.Watcher, error) {
-	return nodewatch.NewWatchers(nodewatch.Options{Config: c, Servers: otherServerAddrs(c), DatabaseTarget: env.probeTarget,
+	return nodewatch.NewWatchers(nodewatch.Options{Config: c, Clock: env.clock, Servers: otherServerAddrs(c), DatabaseTarget: env.probeTarget,
 		ClusterRecord: env.clusterRecord, UpdateNode: env.updateNode, SetAccountError: databaseEvents{env}.SetAccountError, Log: env.Log,
 		OnResponse: func(n cluster.NodeName, at cluster.Instant, interval time.Duration) {
 			lastResponses.set(n, lastResponse{at, interval})

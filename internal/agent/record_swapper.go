@@ -48,6 +48,7 @@ type clusterRecordWriter struct {
 
 	mu     sync.Mutex
 	isBusy bool
+	clock  clock.Clock
 }
 
 // startCompareAndSwap starts to write the decision in out to the store: the new cluster record, and
@@ -87,7 +88,7 @@ func (p *clusterRecordWriter) startCompareAndSwap(ctx context.Context, out decid
 			}
 			s.newLease = &key
 		}
-		sent := clock.Now()
+		sent := p.clock.Now()
 		rev, err := p.swap(ctx, s)
 		if s.newLease != nil {
 			p.finishVoterChange(ctx, s.nextRecord.Epoch, rev, sent, err)

@@ -15,7 +15,6 @@ import (
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/ops/preflight"
-	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // recoveryAPIHandler handles the API requests for recovering a cluster and readmitting lost nodes. It
@@ -110,7 +109,7 @@ func (l *mainLoop) fenceAfterRecoveryElsewhere(g cluster.Generation) {
 	if g <= l.node.SupersededBy {
 		return
 	}
-	l.node.FenceAsSuperseded(g, clock.Now())
+	l.node.FenceAsSuperseded(g, l.clock.Now())
 	l.onSuperseded(before)
 }
 
@@ -119,7 +118,7 @@ func (l *mainLoop) fenceAfterRecoveryElsewhere(g cluster.Generation) {
 func onNewerEpochInEndpoint(env *environment, m *recovery.Manager, endpoint string, epoch cluster.Epoch) {
 	env.postEvent(func(l *mainLoop) {
 		before := l.node.Cache.Record
-		if l.node.FenceIfEndpointShowsRecovery(epoch, clock.Now()) {
+		if l.node.FenceIfEndpointShowsRecovery(epoch, env.clock.Now()) {
 			l.onSuperseded(before)
 			env.startGoroutine(func() { m.Supersede(epoch.Generation(), "endpoint "+endpoint) })
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // ReplacementBinary is the executable that replaces the agent's process in a restart.
@@ -81,7 +80,7 @@ func (l *mainLoop) checkRestartAllowed() error {
 	refuse := func(message, hint string) error {
 		return &api.Error{Status: http.StatusConflict, Message: message, Hint: hint}
 	}
-	switch unreachable, _ := l.storeLiveness.state(clock.Now()); {
+	switch unreachable, _ := l.storeLiveness.state(l.clock.Now()); {
 	case unreachable:
 		return refuse("this node cannot reach the store", "restore the store first")
 	case l.node.Cache.RecordRev != 0 && r.Phase != cluster.PhaseSteady && !l.isServiceDownEverywhere():

@@ -7,7 +7,6 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // The interval between two queries of the server's ports starts at minPortDiscoveryInterval and
@@ -34,11 +33,11 @@ func (h *hostComponents) discoverPorts(ctx context.Context, server db.Server, se
 		d.nextAt, d.interval = 0, 0 // the server may restart with other ports
 		return
 	}
-	if clock.Now() < d.nextAt {
+	if h.clock.Now() < d.nextAt {
 		return
 	}
 	d.interval = min(max(2*d.interval, minPortDiscoveryInterval), maxPortDiscoveryInterval)
-	d.nextAt = clock.Now().Add(d.interval)
+	d.nextAt = h.clock.Now().Add(d.interval)
 
 	ports, err := server.AdditionalPorts(ctx)
 	if err == nil {

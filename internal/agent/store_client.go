@@ -28,6 +28,7 @@ type storeClient struct {
 	member      *embed.Member // embedded etcd member; nil for an external store
 	etcd        *store.Etcd
 	liveness    *storeLiveness
+	clock       clock.Clock
 	log         *slog.Logger
 	callTimeout time.Duration
 
@@ -41,7 +42,7 @@ type storeClient struct {
 // openStore starts this node's member of the embedded store, or connects to an external store.
 func openStore(ctx context.Context, env *environment, liveness *storeLiveness) (*storeClient, error) {
 	c := env.Config
-	s := &storeClient{wakePoller: make(chan struct{}, 1), liveness: liveness, log: env.Log, callTimeout: env.settings.StoreTimeout}
+	s := &storeClient{wakePoller: make(chan struct{}, 1), liveness: liveness, clock: env.clock, log: env.Log, callTimeout: env.settings.StoreTimeout}
 	if c.Store.IsExternal() {
 		if err := s.dialExternalStore(c, env.activeConfig().Passwords.Store.Reveal()); err != nil {
 			return nil, err
@@ -88,7 +89,7 @@ func (s *storeClient) forwardChanges(ctx context.Context, post func(loopEvent)) 
 		if b.Err != nil {
 			s.recordError(b.Err)
 		}
-		now := clock.Now()
+		now := s.clock.Now()
 		post(func(l *mainLoop) { l.onWatchBatch(b, now) })
 	}
 }
@@ -100,7 +101,7 @@ func (s *storeClient) pollLease(ctx context.Context, post func(loopEvent)) {
 	for next := range clock.Wakeups(ctx, s.wakePoller) {
 		every := s.liveness.pollInterval()
 		next.Reset(clock.TimeUntilNextTick(every / 2))
-		if !s.forcePoll.Swap(false) && s.liveness.sinceLastResponse(clock.Now()) < every {
+		if !s.forcePoll.Swap(false) && s.liveness.sinceLastResponse(s.clock.Now()) < every {
 			continue
 		}
 		call, cancel := context.WithTimeout(ctx, s.callTimeout)
@@ -113,7 +114,7 @@ func (s *storeClient) pollLease(ctx context.Context, post func(loopEvent)) {
 			continue
 		}
 
-		now := clock.Now()
+		now := s.clock.Now()
 		s.liveness.recordResponse(now)
 		post(func(l *mainLoop) {
 			if seen.Rev != 0 && seen.Err == nil {

@@ -92,7 +92,7 @@ func (h *hostComponents) vipProbeTarget(n cluster.NodeName) *probe.Target {
 
 // describeNodeForNetcheck returns this node's description for package netcheck.
 func (h *hostComponents) describeNodeForNetcheck() netcheck.Node {
-	return netcheck.Node{Self: h.Config.Node, ClusterState: h.latestClusterState, HeldLease: h.renewer.HeldLease}
+	return netcheck.Node{Self: h.Config.Node, Clock: h.clock, ClusterState: h.latestClusterState, HeldLease: h.renewer.HeldLease}
 }
 
 // addLocalMACs records MAC addresses of this host, by which the other nodes recognize it.

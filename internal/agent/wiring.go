@@ -23,7 +23,6 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
-	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // This file creates the components of an agent and connects them to each other.
@@ -37,8 +36,8 @@ func (a *Agent) newLoop(state persistentState) *mainLoop {
 		OutsideSource: state.OutsideSource, StoppedApplier: state.StoppedApplier, Commits: state.PrimaryEpoch.Commits, DiscardedRelayLog: state.DiscardedRelayLog,
 		Filters: state.Filters, FiltersUnknown: !state.HasFilters && !a.settings.Service && c.LocalNode().Role == cluster.DataRole}
 	l := &mainLoop{
-		node: node.New(id, nodeConfiguration(c), saved),
-		log:  a.Log, wallClock: a.Wall, storeLiveness: a.storeLiveness, lastResponses: &a.lastResponses, timeline: a.recorder, liveState: a.liveState,
+		node: node.New(id, nodeConfiguration(c), saved), clock: a.clock,
+		log: a.Log, wallClock: a.Wall, storeLiveness: a.storeLiveness, lastResponses: &a.lastResponses, timeline: a.recorder, liveState: a.liveState,
 		systemdUnit: installed.Cluster{Name: c.Cluster, File: c.File}.Unit(),
 		observeNow:  func() {}, state: state, saveState: func(m persistentState) error { return m.save(c.StateDir()) },
 	}
@@ -53,27 +52,27 @@ func (a *Agent) newLoop(state persistentState) *mainLoop {
 			},
 			OnLateRenewal:  func(detail string) { reportLateLeaseRenewal(a.environment, &a.statusCache.lateRenewals, detail) },
 			ExtendInKernel: a.host.extendKernelTimeouts, RequestVote: a.peers.RequestVote,
-			StoreDowntime: a.storeLiveness.downtime, OnRenewed: a.storeLiveness.recordResponse, Log: a.Log})
+			StoreDowntime: a.storeLiveness.downtime, OnRenewed: a.storeLiveness.recordResponse, Clock: a.clock, Log: a.Log})
 
 	l.statusCache = &a.statusCache
 	a.statusCache.renewer.Store(l.renewer)
-	l.swapper = &clusterRecordWriter{self: c.Node, wall: a.Wall, timeout: a.settings.GracePeriod() / 2, swap: a.store.compareAndSwapRecord,
+	l.swapper = &clusterRecordWriter{self: c.Node, clock: a.clock, wall: a.Wall, timeout: a.settings.GracePeriod() / 2, swap: a.store.compareAndSwapRecord,
 		refuseRequest: a.store.saveRefusedRequest, prepareVoterChange: l.renewer.PrepareVoterChange, finishVoterChange: l.renewer.FinishVoterChange, onResult: a.onRecordSwapResult}
 	l.factPublisher = newStoreValuePublisher(2*a.settings.StoreTimeout, newFactWriter(a.store, a.recorder), func(f cluster.Fact, rev cluster.Revision) {
 		a.recorder.RecordClockSyncPoint(rev, true)
-		a.updateNode(func(local *node.Node) { local.Cache.UpdateNodeFact(f.Node, f, rev, clock.Now()) })
+		a.updateNode(func(local *node.Node) { local.Cache.UpdateNodeFact(f.Node, f, rev, a.clock.Now()) })
 	})
 	l.viewPublisher = newStoreValuePublisher(2*a.settings.StoreTimeout, a.store.PutProbeResults, func(v cluster.View, rev cluster.Revision) {})
 	l.stepQueues = &stepQueueRunner{performStep: func(context.Context, reconcile.Step) (node.StepResult, error) {
 		return node.StepResult{}, errors.New("a witness does not execute steps")
 	},
-		results: make(chan stepResult, 16), timeline: a.recorder, log: a.Log, cancelFuncs: map[reconcile.Lane]context.CancelFunc{}}
+		results: make(chan stepResult, 16), clock: a.clock, timeline: a.recorder, log: a.Log, cancelFuncs: map[reconcile.Lane]context.CancelFunc{}}
 	a.host.attachToLoop(l)
 	hookConfig := *c
 	if c.HostNode != "" {
 		hookConfig.Hooks = nil // the data node's agent runs the hooks of this host
 	}
-	l.hooks = hooks.New(hooks.Options{Config: &hookConfig, Timeline: a.recorder, Log: a.Log,
+	l.hooks = hooks.New(hooks.Options{Config: &hookConfig, Clock: a.clock, Timeline: a.recorder, Log: a.Log,
 		OnVerdict:         func(request, why string) { a.updateNode(func(local *node.Node) { local.SetHookResult(request, why) }) },
 		OnFailuresChanged: func(which string) { a.setCondition(cluster.HookFailed, which) }})
 	l.node.SetRepairCommand(cluster.HookFailed, "baton hook clear")
@@ -115,7 +114,7 @@ func (a *Agent) attachComponents(l *mainLoop) {
 // newAPIServer returns this agent's API server, which handles requests from both the socket and the
 // network.
 func (a *Agent) newAPIServer() *server.Server {
-	return server.NewServer(server.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
+	return server.NewServer(server.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, a.clock.Now, a.Log),
 		Live: a.liveState, Agent: apiAgent{a.storeAccess, a.restarter, a.inspector, a.membership}, Rejoins: a.inspector, SharedSettings: a.settingsManager,
 		Recoverer: recoveryAPIHandler{a.membership, a.recovery}, Notes: a.storeAccess, HTTPListener: a.describeHTTPListener, Certificates: a.certificateManager(),
 		Diagnostics: a.diagnostics.collect, ActiveConfig: a.activeConfigWithoutPasswords, ClearHookFailures: a.clearHookFailures,
@@ -133,7 +132,7 @@ func (a *Agent) certificateManager() server.CertificateManager {
 
 // newMembershipManager creates the component that adds and removes nodes.
 func (a *Agent) newMembershipManager() *membership.Manager {
-	return membership.New(membership.Options{Config: a.Config, ActiveConfig: a.activeConfigWithoutPasswords, Build: a.opts.Build,
+	return membership.New(membership.Options{Clock: a.clock, Config: a.Config, ActiveConfig: a.activeConfigWithoutPasswords, Build: a.opts.Build,
 		Agent: membershipAgentAdapter{a.host, a.storeAccess}, Settings: a.settingsManager, LostNodes: a.recovery, Snapshot: a.liveState.Snapshot, Notes: a.storeAccess, Wall: a.Wall, Log: a.Log,
 		JoinedStore: func() (membership.Store, error) {
 			s, err := a.storeAccess.joinedStore()
@@ -148,7 +147,7 @@ func (a *Agent) newMembershipManager() *membership.Manager {
 func (a *Agent) newRecoveryManager() (*recovery.Manager, error) {
 	return recovery.New(recovery.Options{Config: a.Config, ActiveConfig: a.activeConfigWithoutPasswords, SavedEpoch: a.state.Epoch, BootID: bootID(),
 		Agent: recoveryAgentAdapter{a.host, a.opts.Successor, a.state}, Settings: a.settingsManager, Snapshot: a.liveState.Snapshot, Wall: a.Wall, Log: a.Log,
-		Failpoint:  failpoints{file: a.opts.FailpointFile, log: a.Log}.trigger,
+		Failpoint: failpoints{file: a.opts.FailpointFile, log: a.Log}.trigger, Clock: a.clock,
 		LastServed: func() time.Time { return a.recorder.LastServed().At },
 		JoinedStore: func() (recovery.Store, error) {
 			s, err := a.storeAccess.joinedStore()
@@ -185,7 +184,7 @@ func (a *Agent) newSettingsApplier() *settings.Applier {
 	o := settings.ApplierOptions{Config: a.Config, Agent: settingsAgentAdapter{a.restarter, a.reloader, handover{a.environment, a.store, a.storeAccess}},
 		Loop: settingsLoopAdapter{a.environment}, Store: a.store,
 		SkipVersion:  func(s config.Shared) bool { return skipSettingsIfLost(a.recovery, a.Config.Node, s) },
-		StoreTimeout: apiStoreTimeout, Log: a.Log}
+		StoreTimeout: apiStoreTimeout, Clock: a.clock, Log: a.Log}
 	if a.opts.Successor != nil {
 		o.Exec = a.opts.Successor.Exec
 	}

@@ -37,6 +37,7 @@ type adoptionCheck struct {
 	self        cluster.NodeName
 	server      db.AdoptionInspector
 	file        string
+	clock       clock.Clock
 	log         *slog.Logger
 	onIsolation func(cluster.Isolation)
 
@@ -56,7 +57,7 @@ func newAdoptionCheck(o Options, server db.Server) (*adoptionCheck, error) {
 	if !ok {
 		return nil, errors.New("inspect the server: the driver does not support it")
 	}
-	c := &adoptionCheck{self: o.Config.Node, server: inspector, file: filepath.Join(o.Config.StateDir(), "adoption.json"), log: o.Log,
+	c := &adoptionCheck{self: o.Config.Node, server: inspector, clock: o.Clock, file: filepath.Join(o.Config.StateDir(), "adoption.json"), log: o.Log,
 		onIsolation: func(i cluster.Isolation) { o.Loop.UpdateNode(func(local *node.Node) { local.SetIsolation(i) }) }}
 	err := atomicfile.ReadJSON(c.file, &c.saved)
 	isUnreadable := err != nil && !errors.Is(err, fs.ErrNotExist)
@@ -70,14 +71,14 @@ func newAdoptionCheck(o Options, server db.Server) (*adoptionCheck, error) {
 
 // addFindings completes an observation of the server.
 func (c *adoptionCheck) addFindings(ctx context.Context, o *db.Observation, r cluster.Record) error {
-	isRecheckDue := c.found.Isolation != cluster.Isolation{} && clock.Now().Sub(c.inspectedAt) >= isolationRecheckInterval &&
+	isRecheckDue := c.found.Isolation != cluster.Isolation{} && c.clock.Now().Sub(c.inspectedAt) >= isolationRecheckInterval &&
 		o.Server.SemiSyncSource.Waiting == 0 // a waiting commit may block the query
 	if incarnation := o.Server.Incarnation; c.inspected == nil || *c.inspected != incarnation || isRecheckDue {
 		found, err := c.server.InspectIsolation(ctx)
 		if err != nil {
 			return err
 		}
-		c.found.Isolation, c.inspected, c.inspectedAt = found, &incarnation, clock.Now()
+		c.found.Isolation, c.inspected, c.inspectedAt = found, &incarnation, c.clock.Now()
 		c.onIsolation(found)
 	}
 

@@ -148,7 +148,7 @@ func (h *Host) sampleLongTransaction(ctx context.Context) {
 		if err := reader.read(ctx, sample.RelayLogDir, server); err != nil {
 			h.opts.Log.Debug("failed to measure the applier's transaction", "err", err)
 		}
-		sample.usage, sample.at = hoststat.ReadThreadUsage(h.process.pid(), sample.Threads), clock.Now()
+		sample.usage, sample.at = hoststat.ReadThreadUsage(h.process.pid(), sample.Threads), h.opts.Clock.Now()
 
 		current, progressed := tracker.addSample(sample, reader.transaction)
 		h.applier.setLongTransaction(since, current)

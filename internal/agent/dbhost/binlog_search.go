@@ -33,9 +33,9 @@ func (h *Host) watchBinlogPositionSearch(ctx context.Context) {
 			logs = hoststat.ReadBinaryLogs(h.process.pid(), h.process.dataDir())
 		}
 		if logs.HasLaggingReaderAdvancedSince(before) {
-			advanced = clock.Now()
+			advanced = h.opts.Clock.Now()
 		}
-		h.isScanningBinlog.Store(advanced != 0 && clock.Now().Sub(advanced) < logReadProgressWindow)
+		h.isScanningBinlog.Store(advanced != 0 && h.opts.Clock.Now().Sub(advanced) < logReadProgressWindow)
 
 		want := reconcile.PlanNetTimeout(self, r, facts, netTimeout)
 		if server, can := h.Database.(db.NetTimeoutSetter); can && want != netTimeout {

@@ -39,5 +39,5 @@ func (p *blockedCommitDetector) describeBlockedCommits(now cluster.Instant, limi
 // no replica can log in. The limit first gives the agent time to empty the ack set, if the settings allow that.
 func (m *progressMonitor) areLoginsBlockedByAckWait(now cluster.Instant, s cluster.Settings) bool {
 	limit := 2 * (s.AckLeaveTimeout + s.HangTimeout)
-	return m.awaitsAck.Load() && m.newConnection.hasLasted(limit) && !m.lastProgress().ProgressExplainingSlowStatusQuery().IsYoungerThan(now, limit)
+	return m.awaitsAck.Load() && m.newConnection.hasLasted(limit, now) && !m.lastProgress().ProgressExplainingSlowStatusQuery().IsYoungerThan(now, limit)
 }

@@ -78,7 +78,7 @@ func (h *Host) reportBlockedWrites(ctx context.Context) {
 			case <-h.blocks.wake:
 			}
 		}
-		found, now := h.findWriteBlocks(ctx), clock.Now()
+		found, now := h.findWriteBlocks(ctx), h.opts.Clock.Now()
 		for _, reason := range []cluster.Reason{cluster.WritesLocked, cluster.CommitsBlocked, cluster.TableLocked, cluster.RowsLocked, cluster.ConnectionsExhausted, cluster.PrimaryReadOnly} {
 			block, isFound := found[reason]
 			since, wasFound := firstSeen[reason]
@@ -110,7 +110,7 @@ func (h *Host) findWriteBlocks(ctx context.Context) map[cluster.Reason]writeBloc
 	defer cancel()
 	found, c := map[cluster.Reason]writeBlock{}, h.opts.ActiveConfig().Config
 	outcome, since := h.blocks.lastProbe()
-	age := clock.Now().Sub(since)
+	age := h.opts.Clock.Now().Sub(since)
 	if outcome == detect.WriteExpectedError && h.blocks.isReadOnly.Load() {
 		found[cluster.PrimaryReadOnly] = writeBlock{detail: "the server is read-only, and its agent cannot log in to change that", age: age}
 		return found

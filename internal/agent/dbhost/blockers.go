@@ -26,13 +26,15 @@ type blockingSessionKiller struct {
 	findBlockers func(ctx context.Context, all bool) (db.BlockingSessions, error)
 	killSession  func(ctx context.Context, thread uint64) error
 	recordEvent  func(timeline.Step, timeline.Outcome, string)
+	clock        clock.Clock
 	log          *slog.Logger
 	tracker      reconcile.BlockingSessionTracker
 }
 
 func newBlockingSessionKiller(h *Host) *blockingSessionKiller {
 	return &blockingSessionKiller{
-		self: h.opts.Config.Node, clusterState: h.executor.ClusterState,
+		clock: h.opts.Clock,
+		self:  h.opts.Config.Node, clusterState: h.executor.ClusterState,
 		killAfter:    func() time.Duration { return h.opts.ActiveConfig().Config.Timing.Obstacle },
 		findBlockers: h.Database.ListBlockingSessions, killSession: h.Database.KillSession, recordEvent: h.opts.Timeline.RecordInstantStep, log: h.opts.Log,
 	}
@@ -42,7 +44,7 @@ func (c *blockingSessionKiller) run(ctx context.Context) {
 	clock.RunEvery(ctx, blockerPollInterval, func() {
 		r, facts := c.clusterState()
 		if limit := c.killAfter(); reconcile.MayKillBlockingSessions(c.self, r, facts[c.self], limit) {
-			c.poll(ctx, clock.Now(), limit)
+			c.poll(ctx, c.clock.Now(), limit)
 		} else {
 			c.tracker = reconcile.BlockingSessionTracker{}
 		}

@@ -61,6 +61,7 @@ type replicationChannelManager struct {
 	settings        cluster.Settings
 	otherServers    map[cluster.NodeName]netip.AddrPort
 	setAccountError func(operation, why string)
+	clock           clock.Clock
 	log             *slog.Logger
 	server          db.ConnectivityChecker
 	nodeFacts       func() map[cluster.NodeName]cluster.Fact
@@ -89,7 +90,7 @@ type tlsFailure struct {
 
 func newReplicationChannelManager(o Options) (*replicationChannelManager, error) {
 	m := &replicationChannelManager{config: o.Config, activeConfig: o.ActiveConfig, settings: o.Config.ProtocolSettings(), otherServers: o.OtherServers,
-		setAccountError: o.Loop.SetAccountError, log: o.Log, tlsFailures: map[cluster.ChannelTLS]tlsFailure{},
+		clock: o.Clock, setAccountError: o.Loop.SetAccountError, log: o.Log, tlsFailures: map[cluster.ChannelTLS]tlsFailure{},
 		nodeFacts: func() map[cluster.NodeName]cluster.Fact {
 			_, facts := o.ClusterState()
 			return facts
@@ -165,7 +166,7 @@ func (m *replicationChannelManager) prepareSource(n cluster.NodeName) db.Source 
 	if isTrial {
 		m.state.Trial = s.TLS
 	}
-	m.state.Password, m.acceptedLogin, m.configuredAt = passwordDigest(s.Account.Password), db.Source{}, clock.Now()
+	m.state.Password, m.acceptedLogin, m.configuredAt = passwordDigest(s.Account.Password), db.Source{}, m.clock.Now()
 	m.mu.Unlock()
 	if isTrial {
 		m.saveState()
@@ -194,7 +195,7 @@ func (m *replicationChannelManager) desiredSource(n cluster.NodeName, facts map[
 		Account: db.Account{User: c.ServerConfigOf(c.Node).Replication.User, Password: m.activeConfig().Passwords.Replication.Reveal()},
 		TLS: channel.ChooseTLS(m.minimumTLS(facts).BaselineTLS, m.tlsPolicy(), channel.WeakestTLSSupport(supports), func(t cluster.ChannelTLS) bool {
 			f, has := m.tlsFailures[t]
-			return has && clock.Now().Sub(f.at) < tlsRetryInterval
+			return has && m.clock.Now().Sub(f.at) < tlsRetryInterval
 		})}
 	if s.TLS.Verify {
 		s.CertName = facts[n].Server.Connection.CertHostname
@@ -256,7 +257,7 @@ func (m *replicationChannelManager) observe(s cluster.ServerFact, position conti
 		m.state.TLSState = m.state.WithObservation(r, facts[r.Source].Server.Connection.Support, m.tlsPolicy())
 	}
 	if r.TLSFailed && r.TLS.Enabled && r.TLS == m.state.Trial {
-		m.tlsFailures[r.TLS] = tlsFailure{clock.Now(), r.Error}
+		m.tlsFailures[r.TLS] = tlsFailure{m.clock.Now(), r.Error}
 	}
 
 	f := cluster.ConnectionFact{BaselineTLS: m.state.Baseline, Encrypted: m.state.Encrypted, NeedsTLS: m.minimumTLS(facts).Encrypted,
@@ -282,7 +283,7 @@ func (m *replicationChannelManager) detectSettingsDrift(facts map[cluster.NodeNa
 	want = m.desiredSource(r.Source, facts)
 	return want, m.needsGTIDMode || r.TLS != want.TLS || r.User != want.Account.User || r.TLSFailed && r.Host != want.ServerName() ||
 		m.state.Password != "" && m.state.Password != passwordDigest(want.Account.Password) ||
-		r.Denied && clock.Now().Sub(m.configuredAt) >= deniedRetryInterval
+		r.Denied && m.clock.Now().Sub(m.configuredAt) >= deniedRetryInterval
 }
 
 func isSameLogin(a, b db.Source) bool {

@@ -46,11 +46,11 @@ func (m *replicationChannelManager) watchCertificate(ctx context.Context) {
 			}
 		}
 		m.mu.Unlock()
-		if start == "" || checked == start+ca && clock.Now() < due {
+		if start == "" || checked == start+ca && m.clock.Now() < due {
 			return
 		}
 
-		checked, due = start+ca, clock.Now().Add(certificateCheckInterval)
+		checked, due = start+ca, m.clock.Now().Add(certificateCheckInterval)
 		result, err := m.checkCertificate(ctx, ca)
 		if err != nil {
 			m.log.Debug("failed to check the server's certificate", "err", err)
@@ -104,7 +104,7 @@ func (m *replicationChannelManager) watchSettingsDrift(ctx context.Context) {
 		if m.saveState(); m.config.Mode == cluster.ModeObserve {
 			return
 		}
-		facts, now := m.nodeFacts(), clock.Now()
+		facts, now := m.nodeFacts(), m.clock.Now()
 		m.mu.Lock()
 		if current := m.loginRetryKey(facts); current != fingerprint {
 			fingerprint, due, pause = current, 0, 0
@@ -163,7 +163,7 @@ func (m *replicationChannelManager) tryLogin(ctx context.Context, want db.Source
 		if r := m.observedServer.Replica; r.Denied && r.TLS == want.TLS {
 			m.acceptedLogin = want // TLS fails only for the agent; the server's own handshake works
 		} else {
-			m.tlsFailures[want.TLS] = tlsFailure{clock.Now(), err.Error()}
+			m.tlsFailures[want.TLS] = tlsFailure{m.clock.Now(), err.Error()}
 		}
 	case isRefused:
 		return fmt.Sprintf("%s: %v", want.Node, refused)

@@ -31,7 +31,6 @@ import (
 	"github.com/baton-db/baton/internal/db/compare"
 	"github.com/baton-db/baton/internal/db/drivers"
 	"github.com/baton-db/baton/internal/monitor/hoststat"
-	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // Host holds the components that a data node needs to manage its database server.
@@ -132,8 +131,8 @@ func (h *Host) initDatabaseServer() error {
 	h.applier.self, h.applier.wake = c.Node, make(chan struct{}, 1)
 	h.observer = &serverObserver{read: h.readServerState, process: h.process, pid: h.process.pid, interval: h.settings.PollInterval(), progress: &h.progress,
 		hangTimeout: func() time.Duration { return h.hangTimeout(h.opts.ActiveConfig().Settings) }, log: h.opts.Log,
-		report: h.opts.Loop.OnServerState,
-		wake:   make(chan struct{}, 1), readSlot: make(chan struct{}, 1),
+		report: h.opts.Loop.OnServerState, clock: h.opts.Clock,
+		wake: make(chan struct{}, 1), readSlot: make(chan struct{}, 1),
 		monitor: node.ServerMonitor{ReceiveTimeout: node.ReplicaReceiveTimeout(h.settings)}}
 
 	h.commitDelay = newCommitDelay(server, h.opts.Log)
@@ -148,7 +147,7 @@ func (h *Host) initDatabaseServer() error {
 		}
 	}
 	e.Observe, e.IsServerHung, e.WriteTimedOut = h.observer.observe, h.observer.isServerHung, h.writeTimedOut.Load
-	e.Progress = fencingProgressMonitor{&h.progress, h.observer.hangTimeout}
+	e.Progress = fencingProgressMonitor{&h.progress, h.observer.hangTimeout, h.opts.Clock}
 	e.ReplicationUser, e.Source = own.Replication.User, h.channel.prepareSource
 	h.steps = &stepRunner{
 		Host: e, timeline: h.opts.Timeline, process: h.process, detectStop: h.process.detectStop,
@@ -314,7 +313,7 @@ func (h *Host) initBufferPoolPreheater() {
 	if !can || h.observeOnly {
 		return
 	}
-	h.Preheater = &preheat.Preheater{Self: h.opts.Config.Node, Server: server, Log: h.opts.Log,
+	h.Preheater = &preheat.Preheater{Self: h.opts.Config.Node, Server: server, Clock: h.opts.Clock, Log: h.opts.Log,
 		Config:       func() config.Preheat { return h.opts.ActiveConfig().Config.Preheat },
 		ReportStatus: func(p string) { h.updateDisplay(func(d *node.Display) { d.PreheatResult = p }) },
 		RequestPages: func(ctx context.Context, n cluster.NodeName) (io.ReadCloser, error) {
@@ -346,9 +345,9 @@ func (h *Host) readServerState(ctx context.Context) (cluster.ServerFact, string,
 	if err == nil {
 		o.Server.Connection = h.channel.observe(o.Server, o.Channel)
 		o.Server.ScanningBinlog = h.isScanningBinlog.Load()
-		o.Server.LoginsBlocked = o.Server.SemiSyncSource.Waiting > 0 && h.progress.areLoginsBlockedByAckWait(clock.Now(), h.opts.ActiveConfig().Settings)
+		o.Server.LoginsBlocked = o.Server.SemiSyncSource.Waiting > 0 && h.progress.areLoginsBlockedByAckWait(h.opts.Clock.Now(), h.opts.ActiveConfig().Settings)
 		h.binlogSender.RecordExecutedGTIDs(o.Server)
-		h.applier.recordAndAddApplierState(&o.Server, r, clock.Now())
+		h.applier.recordAndAddApplierState(&o.Server, r, h.opts.Clock.Now())
 		o.Server.Empty = h.emptyCheck.isEmpty(ctx, o.Server)
 		err = h.adoption.addFindings(ctx, &o, r)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/fence"
 	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
 	"github.com/baton-db/baton/internal/platform/dbtls"
 	"github.com/baton-db/baton/internal/platform/proc"
 )
@@ -42,6 +43,7 @@ type Options struct {
 	StopAgent func(cause error)
 	Timeline  *timeline.Recorder
 	Wall      func() time.Time
+	Clock     clock.Clock
 	Log       *slog.Logger
 }
 

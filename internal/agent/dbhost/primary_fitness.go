@@ -25,7 +25,7 @@ func (h *Host) watchSuitabilityAsPrimary(ctx context.Context) {
 	for next := range clock.Wakeups(ctx, nil) {
 		next.Reset(clock.TimeUntilNextTick(time.Second))
 		_, peers := h.executor.ClusterState()
-		now, server := clock.Now(), peers[c.Node].Server
+		now, server := h.opts.Clock.Now(), peers[c.Node].Server
 		if start == "" {
 			next.Reset(processSearchInterval) // the loss verdict is "possibly" until the first check
 		}

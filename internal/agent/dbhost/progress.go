@@ -31,13 +31,13 @@ const (
 type serverWaitTimer struct{ since atomic.Int64 }
 
 // begin records the start of a wait for the server, unless a wait is already in progress.
-func (w *serverWaitTimer) begin() { w.since.CompareAndSwap(0, int64(clock.Now())) }
+func (w *serverWaitTimer) begin(now cluster.Instant) { w.since.CompareAndSwap(0, int64(now)) }
 
 func (w *serverWaitTimer) end() { w.since.Store(0) }
 
-func (w *serverWaitTimer) hasLasted(d time.Duration) bool {
+func (w *serverWaitTimer) hasLasted(d time.Duration, now cluster.Instant) bool {
 	since := cluster.Instant(w.since.Load())
-	return since != 0 && clock.Now().Sub(since) >= d
+	return since != 0 && now.Sub(since) >= d
 }
 
 // progressMonitor holds the evidence that a slow server is busy, not hung. The server is sampled
@@ -57,9 +57,9 @@ func (m *progressMonitor) lastProgress() detect.ProgressTracker {
 	return detect.ProgressTracker{}
 }
 
-func (m *progressMonitor) hasWaitedFor(d time.Duration) bool {
-	return m.write.hasLasted(d) || m.businessWrite.hasLasted(d) || m.statusQuery.hasLasted(d) || m.promotion.hasLasted(d) ||
-		m.fence.hasLasted(0)
+func (m *progressMonitor) hasWaitedFor(d time.Duration, now cluster.Instant) bool {
+	return m.write.hasLasted(d, now) || m.businessWrite.hasLasted(d, now) || m.statusQuery.hasLasted(d, now) || m.promotion.hasLasted(d, now) ||
+		m.fence.hasLasted(0, now)
 }
 
 // monitorProgress samples the server's activity whenever its responses are late, to tell a busy
@@ -69,10 +69,10 @@ func (h *Host) monitorProgress(ctx context.Context) {
 	for next := range clock.Wakeups(ctx, nil) {
 		if h.needsProgressSamples() {
 			h.sampleWhileServerIsSlow(ctx)
-		} else if clock.Now().Sub(probedAt) >= readProbeInterval && h.process.Alive() {
+		} else if h.opts.Clock.Now().Sub(probedAt) >= readProbeInterval && h.process.Alive() {
 			call, cancel := context.WithTimeout(ctx, h.opts.ActiveConfig().Settings.HangTimeout/progressSamples)
 			if h.Database.ReadProbe(call).Verdict != db.VerdictConnectionLost {
-				probedAt = clock.Now()
+				probedAt = h.opts.Clock.Now()
 			}
 			cancel()
 		}
@@ -86,19 +86,19 @@ func (h *Host) monitorProgress(ctx context.Context) {
 func (h *Host) needsProgressSamples() bool {
 	r, facts := h.executor.ClusterState()
 	if r.Phase == cluster.PhasePromoting && r.Primary == h.opts.Config.Node && facts[r.Primary].ServingEpoch != r.Epoch {
-		h.progress.promotion.begin()
+		h.progress.promotion.begin(h.opts.Clock.Now())
 	} else {
 		h.progress.promotion.end()
 	}
-	return h.progress.hasWaitedFor(h.opts.ActiveConfig().Settings.HangTimeout/progressSamples/2) && h.process.Alive()
+	return h.progress.hasWaitedFor(h.opts.ActiveConfig().Settings.HangTimeout/progressSamples/2, h.opts.Clock.Now()) && h.process.Alive()
 }
 
 func (h *Host) sampleWhileServerIsSlow(ctx context.Context) {
 	m, pid, dir := &h.progress, h.process.pid(), h.process.dataDir()
 	hang := h.opts.ActiveConfig().Settings.HangTimeout
-	period, began := hang/progressSamples, clock.Now()
+	period, began := hang/progressSamples, h.opts.Clock.Now()
 
-	var reader activityReader
+	reader := activityReader{clock: h.opts.Clock}
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -109,7 +109,7 @@ func (h *Host) sampleWhileServerIsSlow(ctx context.Context) {
 		for next := range clock.Wakeups(ctx, nil) {
 			next.Reset(period)
 			call, cancel := context.WithTimeout(ctx, activityQueryTimeout)
-			queued.begin()
+			queued.begin(h.opts.Clock.Now())
 			h.Database.ReadProbe(call)
 			queued.end()
 			cancel()
@@ -129,9 +129,9 @@ func (h *Host) sampleWhileServerIsSlow(ctx context.Context) {
 		}
 		before := logs
 		logs, threads = hoststat.ReadBinaryLogs(pid, dir), hoststat.SampleServerThreads(pid, dir, tasks)
-		s := detect.ActivitySample{At: clock.Now(), Threads: threads, InnoDBSample: engine,
+		s := detect.ActivitySample{At: h.opts.Clock.Now(), Threads: threads, InnoDBSample: engine,
 			LogWritten: logs.WasWrittenSince(before), LogSent: m.awaitsAck.Load() && logs.WasReadSince(before)}
-		if queued.hasLasted(period * 3 / 2) {
+		if queued.hasLasted(period*3/2, s.At) {
 			answered, _ := fence.CountConnsWithRecentResponse(ctx, h.opts.ClientTraffic, s.At.Sub(began)+hang, period)
 			s.ServesOtherClients = answered > 0
 		}
@@ -139,7 +139,7 @@ func (h *Host) sampleWhileServerIsSlow(ctx context.Context) {
 		m.latest.Store(new(progress))
 
 		took := s.At.Sub(began)
-		if e := progress.ProgressExplainingSlowPromotion(); e.At == s.At && m.promotion.hasLasted(hang) {
+		if e := progress.ProgressExplainingSlowPromotion(); e.At == s.At && m.promotion.hasLasted(hang, s.At) {
 			h.executor.ReportProgress(fmt.Sprintf("%s, after %s", e.What, took.Round(100*time.Millisecond)))
 		}
 		for _, e := range []detect.ProgressEvidence{progress.ProgressExplainingSlowStatusQuery(), progress.ProgressExplainingSlowFencing()} {
@@ -160,13 +160,14 @@ type activityReader struct {
 	mu       sync.Mutex
 	activity db.ServerActivity
 	at       cluster.Instant
+	clock    clock.Clock
 }
 
 func (r *activityReader) run(ctx context.Context, server db.Server, period time.Duration, wait *serverWaitTimer) {
 	defer wait.end()
 	for {
 		call, cancel := context.WithTimeout(ctx, activityQueryTimeout)
-		wait.begin()
+		wait.begin(r.clock.Now())
 		activity, err := server.Activity(call)
 		if call.Err() == nil {
 			wait.end()
@@ -174,7 +175,7 @@ func (r *activityReader) run(ctx context.Context, server db.Server, period time.
 		cancel()
 		if err == nil {
 			r.mu.Lock()
-			r.activity, r.at = activity, clock.Now()
+			r.activity, r.at = activity, r.clock.Now()
 			r.mu.Unlock()
 		}
 		// Wait at least 150 ms: InnoDB refreshes its transaction list only if the list has not been
@@ -191,7 +192,7 @@ func (r *activityReader) latestActivity(maxAge time.Duration) (detect.InnoDBSamp
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	a, tasks := r.activity, map[int]detect.ThreadTask{}
-	if clock.Now().Sub(r.at) < maxAge {
+	if r.clock.Now().Sub(r.at) < maxAge {
 		for _, id := range a.CommittingThreads {
 			tasks[id] = detect.RunCommit
 		}
@@ -207,17 +208,18 @@ func (r *activityReader) latestActivity(maxAge time.Duration) (detect.InnoDBSamp
 type fencingProgressMonitor struct {
 	monitor     *progressMonitor
 	hangTimeout func() time.Duration
+	clock       clock.Clock
 }
 
 func (p fencingProgressMonitor) Watch() (stop func()) {
-	p.monitor.fence.begin()
+	p.monitor.fence.begin(p.clock.Now())
 	return p.monitor.fence.end
 }
 
 func (p fencingProgressMonitor) IsBusy() bool {
-	return p.monitor.lastProgress().ProgressExplainingSlowFencing().IsYoungerThan(clock.Now(), p.hangTimeout())
+	return p.monitor.lastProgress().ProgressExplainingSlowFencing().IsYoungerThan(p.clock.Now(), p.hangTimeout())
 }
 
 func (p fencingProgressMonitor) IsStalled() bool {
-	return p.monitor.fence.hasLasted(p.hangTimeout()) && !p.IsBusy()
+	return p.monitor.fence.hasLasted(p.hangTimeout(), p.clock.Now()) && !p.IsBusy()
 }

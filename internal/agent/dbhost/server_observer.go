@@ -27,6 +27,7 @@ type serverObserver struct {
 	interval    time.Duration // time between two polls of the server
 	hangTimeout func() time.Duration
 	report      func(fact cluster.ServerFact, began cluster.Instant)
+	clock       clock.Clock
 	log         *slog.Logger
 	wake        chan struct{}
 
@@ -69,19 +70,19 @@ func (o *serverObserver) observe(ctx context.Context) (cluster.ServerFact, error
 	if ctx.Err() != nil {
 		return cluster.ServerFact{}, ctx.Err()
 	}
-	call, cancel := context.WithTimeout(ctx, o.monitor.NextStatusQueryTimeout(clock.Now(), o.hangTimeout()))
+	call, cancel := context.WithTimeout(ctx, o.monitor.NextStatusQueryTimeout(o.clock.Now(), o.hangTimeout()))
 	defer cancel()
-	began := clock.Now()
+	began := o.clock.Now()
 	fact, tick, err := o.readStateAndMonitorProgress(call)
 	refused, isRefused := errors.AsType[*db.AccountRefusedError](err)
 	switch {
 	case err == nil:
-		fact = o.monitor.RecordStatus(fact, tick, clock.Now())
+		fact = o.monitor.RecordStatus(fact, tick, o.clock.Now())
 		o.lastReadPID = o.pid()
 	case isRefused && o.process.Alive():
-		fact = o.monitor.RecordLoginRefusal(refused.Error(), o.lastReadPID == o.pid(), clock.Now())
+		fact = o.monitor.RecordLoginRefusal(refused.Error(), o.lastReadPID == o.pid(), o.clock.Now())
 	default:
-		fact = o.monitor.RecordNoResponse(o.process.Alive(), clock.Now(), o.hangTimeout())
+		fact = o.monitor.RecordNoResponse(o.process.Alive(), o.clock.Now(), o.hangTimeout())
 		if ending, ordered := o.process.ExitState(); fact.State == cluster.ServerStopped {
 			fact.ShutDown = ordered
 			if ending {
@@ -92,7 +93,7 @@ func (o *serverObserver) observe(ctx context.Context) (cluster.ServerFact, error
 	}
 
 	if semi := fact.SemiSyncSource; err == nil && semi.Waiting > 0 || fact.IsReadable() && semi.Stuck {
-		o.ackWaitSeenAt.Store(int64(clock.Now()))
+		o.ackWaitSeenAt.Store(int64(o.clock.Now()))
 	}
 	o.isHung.Store(fact.State == cluster.ServerHung)
 	o.report(fact, began)
@@ -105,7 +106,7 @@ func (o *serverObserver) readStateAndMonitorProgress(ctx context.Context) (clust
 	if o.progress == nil {
 		return o.read(ctx)
 	}
-	o.progress.statusQuery.begin()
+	o.progress.statusQuery.begin(o.clock.Now())
 	fact, tick, err := o.read(ctx)
 	if err == nil || ctx.Err() == nil {
 		o.progress.statusQuery.end()

@@ -29,7 +29,7 @@ func (h *Host) watchSharedStorage(ctx context.Context) {
 		r, facts := h.opts.ClusterState()
 		primary := facts[r.Primary].Server
 		awaitsAck := primary.SemiSyncSource.Stuck || h.progress.awaitsAck.Load()
-		report(cluster.StorageFact{IsWriteLate: r.Primary == self && h.progress.write.hasLasted(period) && !awaitsAck})
+		report(cluster.StorageFact{IsWriteLate: r.Primary == self && h.progress.write.hasLasted(period, h.opts.Clock.Now()) && !awaitsAck})
 		if r.Primary == self || !primary.Storage.IsWriteLate {
 			continue
 		}

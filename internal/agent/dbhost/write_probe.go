@@ -49,16 +49,16 @@ func (h *Host) runWriteProbes(ctx context.Context) {
 			continue
 		}
 
-		if at := clock.Now(); at.Sub(recorded) > eventRecordInterval {
+		if at := h.opts.Clock.Now(); at.Sub(recorded) > eventRecordInterval {
 			h.recordScheduledEvents(ctx)
 			recorded = at
 		}
 		// Limit each write probe to the hang timeout, so that the agent inspects the host for the
 		// cause of a stall at least that often.
 		hang := now.Settings.HangTimeout
-		timeout := min(hang, own.NextProbeTimeout(clock.Now(), h.hangTimeout(now.Settings)))
+		timeout := min(hang, own.NextProbeTimeout(h.opts.Clock.Now(), h.hangTimeout(now.Settings)))
 		starved := h.watchCPUStarvation(ctx, timeout)
-		h.progress.write.begin()
+		h.progress.write.begin(h.opts.Clock.Now())
 		h.opts.Timeline.BeginWriteProbe()
 		attempt, response := h.probeWrite(ctx, timeout, h.Database.WriteProbe, classifyBuiltinWriteProbe)
 		recordWriteProbe(h.opts.Timeline, response.Verdict)
@@ -77,7 +77,7 @@ func (h *Host) runWriteProbes(ctx context.Context) {
 		if attempt.Outcome == detect.WriteDone {
 			h.lastWriteDuration.Store(int64(max(attempt.EndedAt.Sub(attempt.StartedAt), 1)))
 		}
-		p := WriteProbeResult{RefusalReason: response.RefusalReason, BlockedDetail: commits.describeBlockedCommits(clock.Now(), hang)}
+		p := WriteProbeResult{RefusalReason: response.RefusalReason, BlockedDetail: commits.describeBlockedCommits(h.opts.Clock.Now(), hang)}
 		p.FailureReason, p.FailureDetail = own.PersistentFailureReason(hang)
 		if statement := now.Config.ServerConfigOf(h.opts.Config.Node).BusinessQueries.Write; statement == "" {
 			business = detect.WriteProbeTracker{}
@@ -107,7 +107,7 @@ func (h *Host) runWriteProbes(ctx context.Context) {
 // server makes progress, Baton's own write probe runs too. That probe shows whether all commits are
 // slow or only this statement is stuck.
 func (h *Host) runCustomWriteProbe(ctx context.Context, writes detect.WriteProbeTracker, statement string, limit time.Duration) detect.WriteProbeTracker {
-	h.progress.businessWrite.begin()
+	h.progress.businessWrite.begin(h.opts.Clock.Now())
 	defer h.progress.businessWrite.end()
 	probe := func(ctx context.Context) db.ProbeResult { return h.Database.CustomQueryProbe(ctx, statement) }
 	result, _ := h.probeWrite(ctx, limit, probe, classifyCustomWriteProbe)
@@ -174,9 +174,9 @@ func (h *Host) probeWrite(ctx context.Context, timeout time.Duration, probe func
 	classify func(db.ProbeOutcome) detect.WriteOutcome) (detect.WriteAttempt, db.ProbeResult) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	w := detect.WriteAttempt{StartedAt: clock.Now()}
+	w := detect.WriteAttempt{StartedAt: h.opts.Clock.Now()}
 	response := probe(ctx)
-	if w.EndedAt = clock.Now(); h.isBlockedByAckWait(w, response.Verdict) {
+	if w.EndedAt = h.opts.Clock.Now(); h.isBlockedByAckWait(w, response.Verdict) {
 		response.Verdict = db.VerdictAckWait
 	}
 	w.Outcome = classify(response.Verdict)

@@ -4,15 +4,11 @@ import (
 	"context"
 	"time"
 
-	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// RealRuntime implements Runtime with this machine's clock and goroutines.
-type RealRuntime struct{}
-
-// Now returns the time of the host's monotonic clock.
-func (RealRuntime) Now() cluster.Instant { return clock.Now() }
+// RealRuntime implements Runtime with the agent's clock, timers and goroutines.
+type RealRuntime struct{ clock.Clock }
 
 // Sleep returns after d, or when ctx ends.
 func (RealRuntime) Sleep(ctx context.Context, d time.Duration) { clock.Sleep(ctx, d) }

@@ -9,7 +9,6 @@ import (
 	"github.com/baton-db/baton/internal/core/detect"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/monitor/hoststat"
-	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // builtinChecks lists the built-in health checks in the order in which they run. Package config
@@ -93,7 +92,7 @@ func (r measurementRound) diskLatency() (float64, error) {
 		}
 		return 0, err
 	}
-	before, now := r.previous, clock.Now()
+	before, now := r.previous, r.clock.Now()
 	r.previous.disk, r.previous.diskAt, r.previous.diskDir = stats, now, r.disk.Dir
 	if before.diskAt == 0 || before.diskDir != r.disk.Dir {
 		return 0, errNoValue
@@ -132,7 +131,7 @@ func (r measurementRound) connectionErrorRate() (float64, error) {
 	if err != nil {
 		return 0, errNoValue
 	}
-	before, now := r.previous, clock.Now()
+	before, now := r.previous, r.clock.Now()
 	r.previous.load, r.previous.loadAt = load, now
 	minutes := now.Sub(before.loadAt).Minutes()
 	if before.loadAt == 0 || minutes <= 0 || load.FailedConnections < before.load.FailedConnections {

@@ -43,12 +43,14 @@ type Options struct {
 	// Report receives the result of every round: the exceeded limits, and a description of the
 	// checks that could not be measured and of those that have not exceeded their limit for long enough.
 	Report func(breaches []cluster.CheckBreach, unknown, pending string)
+	Clock  clock.Clock
 	Log    *slog.Logger
 }
 
 // Run runs the checks periodically until ctx is cancelled.
 func Run(ctx context.Context, o Options) {
 	c := newChecker(o.Node, o.Host)
+	c.clock = o.Clock
 	var logged []cluster.CheckBreach
 	for next := range clock.Wakeups(ctx, nil) {
 		health, passwords := o.Config()
@@ -76,6 +78,7 @@ type checker struct {
 	gauges        map[string]detect.ThresholdTracker
 	measureErrors map[string]string // checks that could not be measured, and why
 	previous      previousCounters
+	clock         clock.Clock
 }
 
 func newChecker(self cluster.NodeName, host Host) *checker {
@@ -119,7 +122,7 @@ func (c *checker) runAllChecks(ctx context.Context, h config.Health, isPrimary b
 func (c *checker) recordMeasurement(t detect.Threshold, value float64, err error) {
 	switch {
 	case err == nil:
-		c.gauges[t.Name] = c.gauges[t.Name].Observe(value, clock.Now(), t)
+		c.gauges[t.Name] = c.gauges[t.Name].Observe(value, c.clock.Now(), t)
 	case !errors.Is(err, errNoValue):
 		c.measureErrors[t.Name] = err.Error()
 	}

@@ -19,12 +19,14 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // Options configures a Set.
 type Options struct {
 	Config   *config.Config
 	Timeline *timeline.Recorder
+	Clock    clock.Clock
 	Log      *slog.Logger
 	// OnVerdict is called when all blocking hooks of a switchover request have finished. why is the
 	// reason for a hook's veto, or "" if the switchover may start.

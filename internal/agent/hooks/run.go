@@ -8,7 +8,6 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/monitor/timeline"
-	"github.com/baton-db/baton/internal/platform/clock"
 	"github.com/baton-db/baton/internal/platform/runcmd"
 )
 
@@ -62,11 +61,11 @@ func (s *Set) runHook(ctx context.Context, h hook, m hookEvent) {
 	}
 
 	what := m.When + " " + string(m.Phase)
-	span, began := s.opts.Timeline.BeginStep(timeline.HookStep(h.Name), what), clock.Now()
+	span, began := s.opts.Timeline.BeginStep(timeline.HookStep(h.Name), what), s.opts.Clock.Now()
 	printed, err := runcmd.Command{Args: h.Command, Env: m.environment(), Input: append(input, '\n'),
 		Timeout: h.Limit}.Run(ctx)
 	log := s.opts.Log.With("hook", h.Name, "when", m.When, "phase", m.Phase, "epoch", m.Epoch,
-		"took", clock.Now().Sub(began).Round(time.Millisecond))
+		"took", s.opts.Clock.Now().Sub(began).Round(time.Millisecond))
 	if err != nil {
 		log.Warn("a hook failed", "err", err)
 		span.End(timeline.OutcomeFailed, what+": "+err.Error())

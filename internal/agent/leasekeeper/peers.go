@@ -21,6 +21,7 @@ type Peers struct {
 	Self       cluster.NodeName
 	Settings   cluster.Settings
 	LocalVoter *Voter
+	Clock      clock.Clock
 	Log        *slog.Logger
 	// OnExpiryReport and OnHeartbeatReply receive the responses of other agents. They must not block.
 	OnExpiryReport   func(from cluster.NodeName, token cluster.Revision, now cluster.Instant)
@@ -79,7 +80,7 @@ func (p *Peers) QueryLeaseExpiry(q node.LeaseExpiryQuery) {
 	for n := range p.conns {
 		p.send(n, peerMessage{ExpiryQuery: &q}, func(r peerReply) {
 			if r.Expired {
-				p.OnExpiryReport(n, q.Token, clock.Now())
+				p.OnExpiryReport(n, q.Token, p.Clock.Now())
 			}
 		})
 	}
@@ -93,22 +94,22 @@ func (p *Peers) SetHeartbeat(b *node.Heartbeat) { p.heartbeat.Store(b) }
 // more frequent until then.
 func (p *Peers) SendHeartbeats(ctx context.Context) {
 	var answered sync.Map
-	begun := clock.Now()
+	begun := p.Clock.Now()
 	for next := range clock.Wakeups(ctx, nil) {
 		missing := len(p.conns)
 		answered.Range(func(any, any) bool { missing--; return true })
 		next.Reset(p.Settings.HeartbeatInterval)
-		if missing > 0 && clock.Now().Sub(begun) < 30*p.Settings.HeartbeatInterval {
+		if missing > 0 && p.Clock.Now().Sub(begun) < 30*p.Settings.HeartbeatInterval {
 			next.Reset(p.Settings.HeartbeatInterval / 10)
 		}
 		heartbeat := p.heartbeat.Load()
 		if heartbeat != nil {
-			heartbeat = new(heartbeat.WithPositionAge(clock.Now()))
+			heartbeat = new(heartbeat.WithPositionAge(p.Clock.Now()))
 		}
 		for n := range p.conns {
-			sent := clock.Now()
+			sent := p.Clock.Now()
 			p.send(n, peerMessage{Heartbeat: heartbeat}, func(peerReply) {
-				now := clock.Now()
+				now := p.Clock.Now()
 				answered.Store(n, true)
 				p.OnHeartbeatReply(n, sent, now)
 			})

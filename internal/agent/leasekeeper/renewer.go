@@ -30,6 +30,7 @@ type RenewerOptions struct {
 	StoreDowntime  func(now cluster.Instant) time.Duration // how long the store has not responded
 	OnRenewed      func(now cluster.Instant)               // called when the store accepts a lease renewal
 	OnLateRenewal  func(detail string)                     // called when a lease renewal was late
+	Clock          clock.Clock
 	Log            *slog.Logger
 }
 
@@ -73,7 +74,7 @@ func (k *Renewer) PublishedState() *public.LeaseState { return k.publishedState.
 // that state.
 func (k *Renewer) publishStateAndUnlock() {
 	k.publishedState.Store(&public.LeaseState{Epoch: k.holder.Current.Epoch, Until: k.holder.Current.ExpiresAt, GateOpen: k.holder.GateOpen,
-		LowestRemaining: k.holder.MinTimeLeftAtRenewal(clock.Now())})
+		LowestRemaining: k.holder.MinTimeLeftAtRenewal(k.opts.Clock.Now())})
 	k.mu.Unlock()
 }
 
@@ -104,7 +105,7 @@ func (k *Renewer) RevokeLease(epoch cluster.Epoch) {
 func (k *Renewer) OpenGate(ctx context.Context, epoch cluster.Epoch) error {
 	k.mu.Lock()
 	defer k.publishStateAndUnlock()
-	if !k.holder.Current.IsValid(epoch, clock.Now()) {
+	if !k.holder.Current.IsValid(epoch, k.opts.Clock.Now()) {
 		return executor.ErrLeaseExpired
 	}
 	if err := k.opts.ExtendInKernel(ctx, k.holder.FirewallGateCloseTime()); err != nil {
@@ -140,7 +141,7 @@ func (k *Renewer) HeldLease() lease.Lease {
 // LeaseExpiry returns when the lease of an epoch expires, and whether it is held now.
 func (k *Renewer) LeaseExpiry(epoch cluster.Epoch) (cluster.Instant, bool) {
 	held := k.HeldLease()
-	return held.ExpiresAt, held.IsValid(epoch, clock.Now())
+	return held.ExpiresAt, held.IsValid(epoch, k.opts.Clock.Now())
 }
 
 // Run renews the lease in the store until ctx is cancelled. A renewal that hangs does not delay the
@@ -183,19 +184,19 @@ func (k *Renewer) timeUntilRenewal() time.Duration {
 	if !k.holder.WantsLease() { // nothing is due, and SetDesiredEpoch wakes Run when that changes
 		return clock.TimeUntilNextTick(k.holder.Settings.RenewInterval)
 	}
-	return k.holder.TimeToNextLeaseWrite(clock.Now())
+	return k.holder.TimeToNextLeaseWrite(k.opts.Clock.Now())
 }
 
 func (k *Renewer) nextRenewal() node.LeaseRenewal {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.holder.NextRenewal(clock.Now())
+	return k.holder.NextRenewal(k.opts.Clock.Now())
 }
 
 // renewOnce sends one lease renewal to the store. The new lease period starts just before the
 // request is sent, not when the response arrives.
 func (k *Renewer) renewOnce(ctx context.Context, r node.LeaseRenewal) {
-	sent := clock.Now()
+	sent := k.opts.Clock.Now()
 	call, cancel := context.WithTimeout(ctx, k.holder.Settings.StoreTimeout)
 	rev, err := k.opts.Renew(call, r)
 	cancel()
@@ -207,7 +208,7 @@ func (k *Renewer) renewOnce(ctx context.Context, r node.LeaseRenewal) {
 
 	k.mu.Lock()
 	defer k.publishStateAndUnlock()
-	now := clock.Now()
+	now := k.opts.Clock.Now()
 	k.opts.OnRenewed(now)
 	k.applyRenewResult(ctx, r.Epoch, k.holder.RecordRenewal(r.Epoch, sent, now, rev))
 	clock.Wake(k.requestVotesNow)
@@ -244,7 +245,7 @@ func (k *Renewer) applyRenewResult(ctx context.Context, epoch cluster.Epoch, res
 func (k *Renewer) PrepareVoterChange(newVoters []cluster.NodeName, record cluster.Revision) (value cluster.Lease, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	now := clock.Now()
+	now := k.opts.Clock.Now()
 	value, ok = k.holder.PrepareLeaseVoterChange(newVoters, record, now)
 	if !ok && (k.votesWantedAt == 0 || now.Sub(k.votesWantedAt) >= k.holder.VoteRequestInterval(now)) {
 		k.votesWantedAt = now
@@ -260,7 +261,7 @@ func (k *Renewer) FinishVoterChange(ctx context.Context, epoch cluster.Epoch, re
 	defer k.publishStateAndUnlock()
 	switch {
 	case err == nil:
-		k.applyRenewResult(ctx, epoch, k.holder.RecordLeaseVoterChangeApplied(rev, sent, clock.Now()))
+		k.applyRenewResult(ctx, epoch, k.holder.RecordLeaseVoterChangeApplied(rev, sent, k.opts.Clock.Now()))
 	case errors.Is(err, store.ErrConflict), errors.Is(err, store.ErrNoSpace):
 		k.holder.RecordLeaseVoterChangeRefused()
 	}
@@ -272,7 +273,7 @@ func (k *Renewer) FinishVoterChange(ctx context.Context, epoch cluster.Epoch, re
 func (k *Renewer) RunRenewalsByVoters(ctx context.Context) {
 	for next := range clock.Wakeups(ctx, k.requestVotesNow) {
 		k.mu.Lock()
-		now := clock.Now()
+		now := k.opts.Clock.Now()
 		q, voters := k.holder.NextVoteRequest(now, k.opts.StoreDowntime(now))
 		wait := k.holder.VoteRequestInterval(now)
 		if len(voters) == 0 {
@@ -292,5 +293,5 @@ func (k *Renewer) RunRenewalsByVoters(ctx context.Context) {
 func (k *Renewer) onVote(ctx context.Context, voter cluster.NodeName, request lease.VoteRequest, sentAt cluster.Instant, response lease.VoteResponse) {
 	k.mu.Lock()
 	defer k.publishStateAndUnlock()
-	k.applyRenewResult(ctx, request.Epoch, k.holder.RecordVote(voter, request, sentAt, clock.Now(), response))
+	k.applyRenewResult(ctx, request.Epoch, k.holder.RecordVote(voter, request, sentAt, k.opts.Clock.Now(), response))
 }

@@ -26,7 +26,7 @@ const restartLeaseDuration = 5 * time.Second
 // rule 6.
 func (k *Renewer) ExtendForRestart(ctx context.Context, rewriteRecord func(context.Context) (cluster.Revision, error)) error {
 	held := k.HeldLease()
-	now := clock.Now()
+	now := k.opts.Clock.Now()
 	if !held.IsValid(held.Epoch, now) {
 		return nil
 	}
@@ -67,7 +67,7 @@ func (k *Renewer) awaitLeaseUntil(ctx context.Context, epoch cluster.Epoch, unti
 	for {
 		held := k.HeldLease()
 		switch {
-		case !held.IsValid(epoch, clock.Now()):
+		case !held.IsValid(epoch, k.opts.Clock.Now()):
 			return executor.ErrLeaseExpired
 		case held.ExpiresAt >= until:
 			return nil
@@ -112,7 +112,7 @@ func (k *Renewer) extendLeaseInStore(ctx context.Context, record cluster.Revisio
 func (k *Renewer) applyExtendedLease(ctx context.Context, epoch cluster.Epoch, until cluster.Instant) error {
 	k.mu.Lock()
 	defer k.publishStateAndUnlock()
-	if !k.holder.ExtendLeaseTo(epoch, until, clock.Now()) {
+	if !k.holder.ExtendLeaseTo(epoch, until, k.opts.Clock.Now()) {
 		return executor.ErrLeaseExpired
 	}
 	if !k.holder.GateOpen {

@@ -23,6 +23,7 @@ type Voter struct {
 	initialized bool
 	vote        lease.Voter
 	leaseKey    lease.Observation
+	Clock       clock.Clock
 }
 
 // Update saves the current cluster record and lease key from the store. It must be called before
@@ -54,7 +55,7 @@ func (v *Voter) CurrentVote() lease.Voter {
 }
 
 func (v *Voter) handleRequest(request lease.VoteRequest) (response lease.VoteResponse) {
-	now := clock.Now()
+	now := v.Clock.Now()
 	storeReachable := v.IsStoreReachable(now)
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -65,7 +66,7 @@ func (v *Voter) handleRequest(request lease.VoteRequest) (response lease.VoteRes
 // isLeaseExpired reports whether a lease has expired from this node's point of view. token is the
 // store revision of the lease key, which identifies the lease.
 func (v *Voter) isLeaseExpired(token cluster.Revision) bool {
-	now := clock.Now()
+	now := v.Clock.Now()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.leaseKey.Rev == token && now >= v.vote.LeaseExpiresAt(v.leaseKey, v.Settings)

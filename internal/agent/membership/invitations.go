@@ -11,7 +11,6 @@ import (
 	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/ops/join"
-	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // invitationsKind is the kind of the store entries that hold invitations for new nodes, keyed by
@@ -34,7 +33,7 @@ func (m *Manager) HasOpenInvitations(ctx context.Context) bool {
 	cache := &m.pendingJoins
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
-	if now := clock.Now(); cache.checkedAt == 0 || now.Sub(cache.checkedAt) >= pendingJoinsCacheTTL {
+	if now := m.opts.Clock.Now(); cache.checkedAt == 0 || now.Sub(cache.checkedAt) >= pendingJoinsCacheTTL {
 		all, err := m.listOpenInvitations(ctx)
 		if err != nil {
 			return true // allow the connection: the agent may be starting, and the joining host gets the error later

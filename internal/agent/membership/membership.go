@@ -15,6 +15,7 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/platform/auth"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // Store is the etcd cluster that holds Baton's shared state. It is available once this node has
@@ -84,6 +85,7 @@ type Options struct {
 	JoinedStore func() (Store, error)
 	Notes       auth.DocumentStore // storage for invitations and the audit log
 	Wall        func() time.Time
+	Clock       clock.Clock
 	Log         *slog.Logger
 }
 

@@ -84,10 +84,10 @@ func (c *VIPConflictHandler) Run(ctx context.Context) {
 			switch e.Kind {
 			case vip.AddressLost:
 				record, _ := c.ClusterState()
-				c.OnLost(ctx, e.Address.String(), ownsVIPs(c.Self, record, c.HeldLease(), clock.Now()))
+				c.OnLost(ctx, e.Address.String(), ownsVIPs(c.Self, record, c.HeldLease(), c.Clock.Now()))
 			case vip.DuplicateSeen:
 				if other, ours := c.handleClaim(ctx, e); ours {
-					last[other.conditionReason()] = clock.Now()
+					last[other.conditionReason()] = c.Clock.Now()
 					c.SetCondition(other.conditionReason(), other.String())
 				}
 			}
@@ -95,7 +95,7 @@ func (c *VIPConflictHandler) Run(ctx context.Context) {
 		case <-expiry.C:
 			expiry.Reset(clock.TimeUntilNextTick(time.Second))
 			for reason, at := range last {
-				if clock.Now().Sub(at) >= vip.ClaimTTL {
+				if c.Clock.Now().Sub(at) >= vip.ClaimTTL {
 					delete(last, reason)
 					c.SetCondition(reason, "")
 				}
@@ -111,7 +111,7 @@ func (c *VIPConflictHandler) handleClaim(ctx context.Context, e vip.Event) (othe
 	mac := e.MAC.String()
 	other = vipOwnershipClaim{address: e.Address.String(), mac: e.MAC, node: cluster.NodesByMAC(facts)[mac],
 		virtualMAC: e.Address.MAC.String() == mac}
-	if ownsVIPs(c.Self, record, c.HeldLease(), clock.Now()) {
+	if ownsVIPs(c.Self, record, c.HeldLease(), c.Clock.Now()) {
 		if !c.MayDefend(ctx, other.node, other.virtualMAC) {
 			c.Log.Warn("the cluster may have been recovered without this node: not announcing the VIPs again", "node", other.node)
 		} else if err := c.Addresses.Reannounce(); err != nil {

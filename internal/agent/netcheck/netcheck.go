@@ -19,6 +19,7 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 	"github.com/baton-db/baton/internal/endpoint/vip"
 	"github.com/baton-db/baton/internal/monitor/probe"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // Node provides this node's name and its knowledge of the cluster.
@@ -28,6 +29,7 @@ type Node struct {
 	// state of all nodes.
 	ClusterState func() (cluster.Record, map[cluster.NodeName]cluster.Fact)
 	HeldLease    func() lease.Lease
+	Clock        clock.Clock
 }
 
 // CheckRequest is the primary's request to another node to check the VIPs. If Login is set, that

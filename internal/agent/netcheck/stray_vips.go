@@ -54,12 +54,12 @@ func mustReleaseVIPs(self cluster.NodeName, r cluster.Record, leased bool) bool 
 func (s *StrayVIPRemover) findOtherPrimary() (primary cluster.NodeName, epoch cluster.Epoch, mustRelease bool) {
 	record, _ := s.ClusterState()
 	held := s.HeldLease()
-	return record.Primary, record.Epoch, mustReleaseVIPs(s.Self, record, held.IsValid(held.Epoch, clock.Now()))
+	return record.Primary, record.Epoch, mustReleaseVIPs(s.Self, record, held.IsValid(held.Epoch, s.Clock.Now()))
 }
 
 // Run checks for stray VIPs until ctx is cancelled.
 func (s *StrayVIPRemover) Run(ctx context.Context) {
-	for s.checkOnce(ctx, clock.Now()); clock.Sleep(ctx, clock.TimeUntilNextTick(strayCheckInterval)); s.checkOnce(ctx, clock.Now()) {
+	for s.checkOnce(ctx, s.Clock.Now()); clock.Sleep(ctx, clock.TimeUntilNextTick(strayCheckInterval)); s.checkOnce(ctx, s.Clock.Now()) {
 	}
 }
 

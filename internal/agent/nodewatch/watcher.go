@@ -46,6 +46,7 @@ type Watcher struct {
 	// onHostBlocked is called with true if the probed server blocks connections from this host, and
 	// with false once it stops.
 	onHostBlocked func(bool)
+	clock         clock.Clock
 	log           *slog.Logger
 }
 
@@ -66,6 +67,7 @@ type Options struct {
 	OnReadResult    func(of cluster.NodeName, problem string)
 	SetAccountError func(operation, why string)
 	UpdateNode      func(change func(*node.Node))
+	Clock           clock.Clock
 	Log             *slog.Logger
 }
 
@@ -92,7 +94,7 @@ func NewWatchers(o Options) ([]*Watcher, error) {
 			return nil, err
 		}
 		all = append(all, &Watcher{node: n, prober: p, limits: c.DetectionLimits(), timeout: timeout, onResponse: o.OnResponse,
-			clientLayer: clientLayer, log: o.Log, report: o.OnResult, onReadResult: o.OnReadResult,
+			clientLayer: clientLayer, clock: o.Clock, log: o.Log, report: o.OnResult, onReadResult: o.OnReadResult,
 			onHostBlocked: func(is bool) { o.UpdateNode(func(local *node.Node) { local.SetProbeBlockedByServer(n, is) }) },
 			onAccountRefused: func(why string) {
 				o.SetAccountError("probing the server of "+string(n)+" as "+c.ServerConfigOf(n).Probe.User, why)
@@ -139,10 +141,10 @@ func (w *Watcher) runProbeLoop(ctx context.Context, kind detect.ProbeKind) {
 	var refused string
 	var blocked bool
 	for next := range clock.Wakeups(ctx, nil) {
-		sent := clock.Now()
+		sent := w.clock.Now()
 		track = track.ProbeStarted(sent, w.timeout(kind))
 		response := w.prober.Probe(ctx, kind)
-		now := clock.Now()
+		now := w.clock.Now()
 		if kind == detect.BusinessProbe && response.Detail != readError && ctx.Err() == nil {
 			readError = response.Detail
 			w.onReadResult(w.node, readError)

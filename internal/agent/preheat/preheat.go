@@ -41,6 +41,7 @@ type Preheater struct {
 	// buffer pool pages.
 	RequestPages func(ctx context.Context, n cluster.NodeName) (io.ReadCloser, error)
 	ReportStatus func(string) // receives the result of a warm-up, for display
+	Clock        clock.Clock
 	Log          *slog.Logger
 
 	mu         sync.Mutex
@@ -117,9 +118,9 @@ func (p *Preheater) preheatOnce(ctx context.Context, limit time.Duration) {
 		p.mu.Unlock()
 	}()
 
-	begun := clock.Now()
+	begun := p.Clock.Now()
 	n, err := p.loadPrimaryPages(ctx, from)
-	took := clock.Now().Sub(begun).Round(time.Millisecond)
+	took := p.Clock.Now().Sub(begun).Round(time.Millisecond)
 
 	switch {
 	case errors.Is(context.Cause(ctx), errPrimaryChangeStarted):
@@ -201,7 +202,7 @@ func (p *Preheater) hotPages(ctx context.Context) (pageSet, error) {
 
 	c := p.Config()
 	p.mu.Lock()
-	r, known, age := p.record, p.lastDump, clock.Now().Sub(p.dumpAt)
+	r, known, age := p.record, p.lastDump, p.Clock.Now().Sub(p.dumpAt)
 	p.mu.Unlock()
 
 	switch {
@@ -234,7 +235,7 @@ func (p *Preheater) hotPages(ctx context.Context) (pageSet, error) {
 	}
 
 	p.mu.Lock()
-	p.lastDump, p.dumpAt = used, clock.Now()
+	p.lastDump, p.dumpAt = used, p.Clock.Now()
 	p.mu.Unlock()
 	return used, nil
 }

@@ -156,13 +156,13 @@ func (m *Manager) watchPostRecoveryState(ctx context.Context) {
 		snap, _ := m.opts.Snapshot()
 		detail, relaxed := "", c.Shared.Recovery.Relaxed
 		if snap.Record.Primary == c.Node {
-			if len(c.LostNodes) == 0 && len(relaxed) > 0 && clock.Now() >= retryAt && areAllReplicasHealthy(api.NewStatus(snap)) {
+			if len(c.LostNodes) == 0 && len(relaxed) > 0 && m.opts.Clock.Now() >= retryAt && areAllReplicasHealthy(api.NewStatus(snap)) {
 				originals := map[string]string{}
 				for _, r := range relaxed {
 					originals[r.Key] = r.Original
 				}
 				_, restoreErr = m.opts.Settings.ChangeSettings(ctx, "baton", api.SettingsChangeRequest{Set: originals, Why: "all lost nodes are back"})
-				retryAt = clock.Now().Add(restoreRetryInterval)
+				retryAt = m.opts.Clock.Now().Add(restoreRetryInterval)
 			}
 			detail = m.describePostRecoveryState(restoreErr)
 		}

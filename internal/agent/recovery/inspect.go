@@ -17,7 +17,6 @@ import (
 	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/platform/auth"
-	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // survivorReport is the result of the checks that one surviving node performs before a recovery.
@@ -108,7 +107,7 @@ func (m *Manager) inspectLocalNode(ctx context.Context, newSettings config.Share
 	found.Refusals = slices.Concat(results...)
 
 	snap, _ = m.opts.Snapshot()
-	found.Fact, found.Record, found.Silence = snap.Facts[c.Node].Value, snap.Record, clock.Now().Sub(m.startedAt)
+	found.Fact, found.Record, found.Silence = snap.Facts[c.Node].Value, snap.Record, m.opts.Clock.Now().Sub(m.startedAt)
 	for _, n := range lost {
 		if _, err := os.Stat(c.HostedWitnessPaths().DataDir); err == nil && n.IsHosted() {
 			continue // the witness was moving to this host, and the recovery stops it
@@ -117,7 +116,7 @@ func (m *Manager) inspectLocalNode(ctx context.Context, newSettings config.Share
 			found.Silence = min(found.Silence, f.Age)
 		}
 		if at, known := m.lastHeartbeat.Load(n.Name); known {
-			found.Silence = min(found.Silence, clock.Now().Sub(at.(cluster.Instant)))
+			found.Silence = min(found.Silence, m.opts.Clock.Now().Sub(at.(cluster.Instant)))
 		}
 	}
 	if len(found.Refusals) > 0 && c.Store.IsExternal() {

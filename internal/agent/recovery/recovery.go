@@ -99,6 +99,7 @@ type Options struct {
 	// Failpoint is called with the name of each completed step. Tests use it to kill the agent.
 	Failpoint func(point string)
 	Wall      func() time.Time
+	Clock     clock.Clock
 	Log       *slog.Logger
 }
 
@@ -126,7 +127,7 @@ type Manager struct {
 
 // New returns a Manager, and loads the recovery state that was saved on this node's disk.
 func New(o Options) (*Manager, error) {
-	m := &Manager{opts: o, startedAt: clock.Now(), contacts: map[cluster.NodeName]lostNodeStatus{}, errantOf: map[cluster.NodeName]gtid.Set{}}
+	m := &Manager{opts: o, startedAt: o.Clock.Now(), contacts: map[cluster.NodeName]lostNodeStatus{}, errantOf: map[cluster.NodeName]gtid.Set{}}
 	if err := m.loadJournal(); err != nil {
 		return nil, err
 	}

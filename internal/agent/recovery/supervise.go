@@ -159,7 +159,7 @@ func (m *Manager) whileUnfinished(ctx context.Context, pause time.Duration, step
 // one of them responds.
 func (m *Manager) repeatChecks(ctx context.Context) {
 	c := *m.opts.Config
-	silentSince, previous := clock.Now(), clock.Now()
+	silentSince, previous := m.opts.Clock.Now(), m.opts.Clock.Now()
 	m.whileUnfinished(ctx, time.Second, func(j journal) {
 		if j.HasEnteredNewStore && m.hasFinishedElsewhere(ctx, j) {
 			m.logFailure(m.finishRecovery())
@@ -171,7 +171,7 @@ func (m *Manager) repeatChecks(ctx context.Context) {
 		if m.mayBindVIPs(j) {
 			c.Addresses = nil
 		}
-		check, now := m.newPassedCheck(), clock.Now()
+		check, now := m.newPassedCheck(), m.opts.Clock.Now()
 		if now.Sub(previous) > maxCheckGap {
 			silentSince = now
 		}

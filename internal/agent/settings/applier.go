@@ -8,6 +8,7 @@ import (
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // Agent is the local agent, whose configuration an Applier changes.
@@ -55,6 +56,7 @@ type ApplierOptions struct {
 	// SkipVersion reports whether this node must not apply a given version of the cluster settings.
 	// It may be nil.
 	SkipVersion func(config.Shared) bool
+	Clock       clock.Clock
 	Log         *slog.Logger
 }
 

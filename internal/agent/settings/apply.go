@@ -79,7 +79,7 @@ func (a *Applier) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case next = <-updates:
-			since = clock.Now()
+			since = a.opts.Clock.Now()
 		case <-retry.C:
 		}
 		if wait := a.applyVersion(ctx, next, since); wait > 0 {
@@ -120,7 +120,7 @@ func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cl
 	if next.Version < now.Shared.Version {
 		// The store's version is older than this node's. Either the store was restored or
 		// recreated, or this host comes from another cluster.
-		adoption, err := callInMainLoop(ctx, a.opts.Loop, func(n *node.Node) rolloutState { return rolloutStateOf(n, now.Shared.Version, clock.Now()) })
+		adoption, err := callInMainLoop(ctx, a.opts.Loop, func(n *node.Node) rolloutState { return rolloutStateOf(n, now.Shared.Version, a.opts.Clock.Now()) })
 		switch {
 		case err != nil || adoption == adoptionUnknown:
 			return time.Second
@@ -153,7 +153,7 @@ func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cl
 		c := n.Configuration
 		c.CompatibleRules = compatible
 		n.Configure(c)
-		return isTurnToRestart(n, next, since, clock.Now())
+		return isTurnToRestart(n, next, since, a.opts.Clock.Now())
 	})
 	switch {
 	case err != nil:
@@ -175,7 +175,7 @@ func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cl
 		}
 		return replace()
 	})
-	if clock.Now().Sub(since) < rolloutNodeTimeout {
+	if a.opts.Clock.Now().Sub(since) < rolloutNodeTimeout {
 		a.opts.Log.Info("this agent cannot restart for the new cluster settings yet", "version", next.Version, "err", err)
 		return time.Second // retry soon: usually a running step prevents the restart
 	}
@@ -187,7 +187,7 @@ func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cl
 // every poll would use a third of a CPU core.
 func (a *Applier) isStillWaitingToRestart(ctx context.Context, next config.Shared, since cluster.Instant) bool {
 	if a.waitingVersion != 0 && a.waitingVersion == next.Version {
-		turn, err := callInMainLoop(ctx, a.opts.Loop, func(n *node.Node) bool { return isTurnToRestart(n, next, since, clock.Now()) })
+		turn, err := callInMainLoop(ctx, a.opts.Loop, func(n *node.Node) bool { return isTurnToRestart(n, next, since, a.opts.Clock.Now()) })
 		if err == nil && !turn {
 			return true
 		}

@@ -26,6 +26,17 @@ func Now() cluster.Instant {
 	return cluster.Instant(slew.removeSlewFromReading(readClock(unix.CLOCK_BOOTTIME), takeSample))
 }
 
+// Clock is the monotonic clock that a component was given. The zero value is this host's clock.
+type Clock func() cluster.Instant
+
+// Now reads the clock.
+func (c Clock) Now() cluster.Instant {
+	if c == nil {
+		return Now()
+	}
+	return c()
+}
+
 // KernelTimeout converts d to a timeout for a kernel timer. Kernel timers are subject to NTP
 // slewing, so the result is chosen to expire no later than d from now, as measured by Now.
 func KernelTimeout(d time.Duration) time.Duration { return slew.toKernelDuration(d) }
