@@ -44,6 +44,8 @@ type Options struct {
 	Config *config.Config
 	Build  string // Baton's version, used only for display
 	Log    *slog.Logger
+	// Platform is the host on which the agent runs. If it is nil, that is this machine.
+	Platform *Platform
 	// CheckPrerequisites returns the problems that would prevent the agent from starting in active
 	// mode on this host. It is called periodically in observe mode. It may be nil.
 	CheckPrerequisites func(context.Context) []string
@@ -133,7 +135,11 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	if o.Wall == nil {
 		o.Wall = time.Now
 	}
-	env := &environment{Config: c, settings: c.ProtocolSettings(), incarnation: newAgentRunID(), Wall: o.Wall, events: make(chan loopEvent, 1024)}
+	if o.Platform == nil {
+		o.Platform = new(localPlatform())
+	}
+	env := &environment{Config: c, platform: *o.Platform, clock: o.Platform.Clock,
+		settings: c.ProtocolSettings(), incarnation: newAgentRunID(), Wall: o.Wall, events: make(chan loopEvent, 1024)}
 	a = &Agent{environment: env, opts: o, liveState: &server.LiveState{}, storeAccess: &storeAccess{observeOnly: c.Mode == cluster.ModeObserve},
 		storeLiveness: &storeLiveness{tracker: node.StoreLiveness{PollInterval: c.ProtocolSettings().PollInterval(), CallTimeout: c.ProtocolSettings().StoreTimeout}}}
 	a.statusCache.liveState = a.liveState
@@ -161,7 +167,7 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	a.certificates = &certificates.Manager{ActiveConfig: a.activeConfigWithoutPasswords, Wall: a.Wall, OnInstalled: func() { reportCertificateExpiry(env) }, Log: a.Log}
 	a.apiServer = a.newAPIServer()
 	a.diagnostics.viewer = a.apiServer.InProcessClientFor(auth.Principal{Name: "support-bundle", Role: auth.Viewer})
-	a.recorder = timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: bootID(), Now: env.clock.Now, WallNow: time.Now,
+	a.recorder = timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: env.platform.BootID, Now: env.clock.Now, WallNow: time.Now,
 		Service: c.IsService(), Recovery: a.recovery.History()})
 	a.dnsZone = endpointmgr.OpenDNSZone(c, a.Log)
 	a.voter = &leasekeeper.Voter{Clock: a.clock, Settings: a.settings, StartedAt: env.clock.Now(), IsStoreReachable: func(now cluster.Instant) bool {
@@ -195,7 +201,7 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	if err := a.host.open(ctx, onNewerEpoch); err != nil {
 		return nil, err
 	}
-	if a.listener, err = server.ListenUnixSocket(c.SocketPath()); err != nil {
+	if a.listener, err = env.platform.ListenUnixSocket(c.SocketPath()); err != nil {
 		return nil, errors.Join(err, a.host.close(ctx))
 	}
 	if a.peerLink, err = a.listenForPeers(ctx); err != nil {

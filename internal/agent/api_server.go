@@ -26,7 +26,7 @@ import (
 
 // serveAPI serves the API on the socket until ctx is cancelled.
 func serveAPI(ctx context.Context, env *environment, s *server.Server, l net.Listener) {
-	if err := s.Serve(ctx, l); err != nil && ctx.Err() == nil {
+	if err := env.platform.ServeAPI(s, ctx, l); err != nil && ctx.Err() == nil {
 		env.Log.Error("failed to serve the API", "err", err)
 	}
 }

@@ -19,7 +19,7 @@ func (env *environment) newCandidatePositionReader(n cluster.NodeName) executor.
 	now := env.activeConfig()
 	server := now.Config.ServerConfigOf(n)
 	target := env.probeTarget(now.Config, n, uint16(server.Port), now.Passwords.Probe.Reveal())
-	return candidatePositionReader{probe.NewGTIDPositionReader(target, server.Flavor)}
+	return env.platform.NewPositionReader(target, server.Flavor)
 }
 
 // Executed returns the GTIDs that the candidate has applied. It implements

@@ -27,7 +27,7 @@ func newDatabaseHost(h *hostComponents) (*databaseHost, error) {
 	h.executor.OpenReplica = h.newCandidatePositionReader
 	h.executor.ClientDrain = h.clientDrainOptions()
 	d, err := dbhost.Open(dbhost.Options{Config: c, ActiveConfig: h.activeConfig, WasManagedBefore: h.wasManagedBefore,
-		Loop: databaseEvents{h.environment}, Executor: h.executor, ClusterState: h.latestClusterState,
+		Platform: h.platform.Database, Loop: databaseEvents{h.environment}, Executor: h.executor, ClusterState: h.latestClusterState,
 		ClientTraffic: fencedTrafficScope(c), OtherServers: otherServerAddrs(c), ServerTLS: h.serverTLS(c.Node), DiscoverPorts: h.discoverPorts,
 		PeerLink: func() *peer.Link { return h.peerLink }, OpenPeerStream: h.openPeerStream,
 		StopAgent: func(cause error) { h.stopAgent(cause) }, Timeline: h.recorder, Clock: h.clock, Wall: h.Wall, Log: h.Log})

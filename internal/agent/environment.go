@@ -26,6 +26,7 @@ type environment struct {
 	runningConfig atomic.Pointer[config.Active]
 	incarnation   string // random ID that changes at every agent start
 	clock         clock.Clock
+	platform      Platform
 	Log           *slog.Logger
 	Wall          func() time.Time
 	recorder      *timeline.Recorder

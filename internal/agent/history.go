@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/baton-db/baton/internal/monitor/timeline"
@@ -20,7 +19,7 @@ type historyWriter struct {
 	write    func(context.Context, timeline.NodeTimeline) error
 	log      *slog.Logger
 
-	mu                sync.Mutex
+	mu                clock.Mutex
 	hasLoadedPrevious bool // events saved before the agent started are loaded, so saving keeps them
 }
 

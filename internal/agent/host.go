@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -26,8 +25,6 @@ import (
 	"github.com/baton-db/baton/internal/core/convergence"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/endpoint/vip"
-	"github.com/baton-db/baton/internal/fence"
-	"github.com/baton-db/baton/internal/ops/preflight"
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
@@ -51,9 +48,9 @@ type hostComponents struct {
 
 	gate       hostgate.Gate
 	fenceMu    sync.Mutex
-	fence      *fence.Gate // nftables rules; nil without nftables or until first needed
+	fence      hostgate.Firewall // nftables rules; nil without nftables or until first needed
 	vip        ExpiringVIPSet
-	writerVIPs *vip.Set // nil if no writer VIPs are configured
+	writerVIPs WriterVIPs // nil if no writer VIPs are configured
 	// stopAgent stops the agent with the given cause.
 	stopAgent      context.CancelCauseFunc
 	renewer        *leasekeeper.Renewer          // the main loop's lease renewer
@@ -101,7 +98,7 @@ func (h *hostComponents) open(ctx context.Context, onNewerEpoch func(endpoint st
 	if h.lockFile, err = acquireAgentLock(c); err != nil {
 		return err
 	}
-	h.kernel, h.gateSupportErr = preflight.InspectKernel(ctx, c)
+	h.kernel, h.gateSupportErr = h.platform.InspectKernel(ctx, c)
 	if c.Realtime && !h.observeOnly {
 		h.realtime = realtime.Enable()
 		if err := errors.Join(h.realtime.Scheduling, h.realtime.Memory); err != nil {
@@ -156,8 +153,8 @@ func newExecutor(h *hostComponents) *executor.Host {
 	return &executor.Host{
 		Self: c.Node, Settings: func() cluster.Settings { return h.activeConfig().Settings }, Log: h.Log,
 		Time: executor.RealRuntime{Clock: h.clock}, BeginTimelineEvent: h.recorder.StartStepTimer,
-		Sockets:      clientSockets{fencedTrafficScope(c), &h.discoveredPorts},
-		PendingConns: &clientconn.PendingConns{Scope: fencedTrafficScope(c), At: writerVIPAddrPorts(c), Gate: h.firewall},
+		Sockets:      h.clientSockets(),
+		PendingConns: h.platform.NewPendingConns(fencedTrafficScope(c), writerVIPAddrPorts(c), func() clientconn.Gate { return h.firewall() }),
 		OnFenced: func(e cluster.Epoch) {
 			h.postEvent(func(l *mainLoop) {
 				l.node.MarkFenced(e)
@@ -289,13 +286,4 @@ func (h *hostComponents) close(ctx context.Context) error {
 		errs = append(errs, h.lockFile.Close())
 	}
 	return errors.Join(errs...)
-}
-
-// bootID identifies the current boot of this host.
-func bootID() string {
-	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil {
-		return "unknown"
-	}
-	return strings.TrimSpace(string(b))
 }

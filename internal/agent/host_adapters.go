@@ -24,6 +24,11 @@ import (
 type clientSockets struct {
 	configured      fence.TrafficScope
 	discoveredPorts *atomic.Pointer[[]uint16]
+	platform        *Platform
+}
+
+func (h *hostComponents) clientSockets() clientSockets {
+	return clientSockets{fencedTrafficScope(h.Config), &h.discoveredPorts, &h.platform}
 }
 
 func (s clientSockets) scope() fence.TrafficScope {
@@ -35,11 +40,11 @@ func (s clientSockets) scope() fence.TrafficScope {
 }
 
 func (s clientSockets) DestroyClients(ctx context.Context) (int, error) {
-	return fence.DestroyClientSockets(ctx, s.scope())
+	return s.platform.DestroyClientSockets(ctx, s.scope())
 }
 
 func (s clientSockets) CountConnsWithUnreadData(ctx context.Context) (int, error) {
-	return fence.CountConnsWithUnreadData(ctx, s.scope())
+	return s.platform.CountConnsWithUnreadData(ctx, s.scope())
 }
 
 // clientDrainOptions connects the drain of a switchover to the kernel. Without nftables, there is no drain.
@@ -53,7 +58,7 @@ func (h *hostComponents) clientDrainOptions() *executor.ClientDrainOptions {
 			return h.activeConfig().Config.Conns.QuietPeriod
 		},
 		Open: func(ctx context.Context) (executor.DrainedConns, error) {
-			return fence.OpenDrain(ctx, c.Cluster, clientSockets{fencedTrafficScope(c), &h.discoveredPorts}.scope(), listWriterVIPs(c))
+			return h.platform.OpenDrain(ctx, c.Cluster, h.clientSockets().scope(), listWriterVIPs(c))
 		},
 		Record: h.recorder.RecordClientDrain,
 	}
@@ -108,11 +113,11 @@ func vipGroupConfig(c *config.Config, group string, addresses []config.Address) 
 
 // removeStaleVIPDevices removes the network devices that a previous configuration of a VIP group
 // left on the host.
-func removeStaleVIPDevices(cfg vip.Config, log *slog.Logger) {
-	if removed, err := vip.RemoveStaleDevices(cfg); err != nil {
-		log.Warn("failed to remove the VIPs of a previous configuration", "err", err)
+func (h *hostComponents) removeStaleVIPDevices(cfg vip.Config) {
+	if removed, err := h.platform.RemoveStaleDevices(cfg); err != nil {
+		h.Log.Warn("failed to remove the VIPs of a previous configuration", "err", err)
 	} else if len(removed) > 0 {
-		log.Info("removed the VIPs of a previous configuration", "removed", removed)
+		h.Log.Info("removed the VIPs of a previous configuration", "removed", removed)
 	}
 }
 
@@ -122,10 +127,10 @@ type ExpiringVIPSet interface {
 	Extend(ctx context.Context, until cluster.Instant) error
 }
 
-// vipAdapter adapts vip.Set to the ExpiringVIPSet interface. It keeps the results of Probe for the
+// vipAdapter adapts WriterVIPs to the ExpiringVIPSet interface. It keeps the results of Probe for the
 // next call of Bind.
 type vipAdapter struct {
-	*vip.Set
+	WriterVIPs
 	setCondition func(cluster.Reason, string)
 	clock        clock.Clock
 	log          *slog.Logger
@@ -155,7 +160,7 @@ func (v *vipAdapter) probePossiblyUsedVIPs(ctx context.Context) (vip.ProbeResult
 	if len(found) > 0 {
 		return found, nil
 	}
-	return v.Set.Probe(ctx)
+	return v.WriterVIPs.Probe(ctx)
 }
 
 func (v *vipAdapter) Bind(ctx context.Context, until cluster.Instant, members map[string]cluster.NodeName) error {
@@ -163,7 +168,7 @@ func (v *vipAdapter) Bind(ctx context.Context, until cluster.Instant, members ma
 	probed := v.probeResults
 	v.probeResults = nil
 	v.mu.Unlock()
-	report, err := v.Set.Bind(ctx, vip.BindRequest{Until: until, MembersByMAC: members, EarlierProbes: probed})
+	report, err := v.WriterVIPs.Bind(ctx, vip.BindRequest{Until: until, MembersByMAC: members, EarlierProbes: probed})
 	var foreign string
 	for _, a := range report {
 		v.log.Debug("result of binding a VIP", "address", a.Address, "outcome", a.BindOutcome, "probe", a.ProbeDuration, "add", a.AddDuration, "route",
@@ -186,7 +191,7 @@ func (v *vipAdapter) Bind(ctx context.Context, until cluster.Instant, members ma
 }
 
 func (v *vipAdapter) Observe(ctx context.Context) ([]string, bool, error) {
-	o, err := v.Set.Observe(ctx)
+	o, err := v.WriterVIPs.Observe(ctx)
 	return o.BoundIPs(), o.ARPSilenced, err
 }
 

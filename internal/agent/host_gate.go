@@ -18,7 +18,7 @@ import (
 // unless they still admit clients under a valid lease. On a host without nftables, the error is
 // fence.ErrUnavailable.
 func (h *hostComponents) initFirewallGate(ctx context.Context) (hostgate.Gate, error) {
-	present, err := fence.GateExists(ctx, h.Config.Cluster)
+	present, err := h.platform.GateExists(ctx, h.Config.Cluster)
 	if err == nil && !present {
 		err = h.gateSupportErr // check kernel support now: a later installation has no fallback
 	}
@@ -36,8 +36,8 @@ func (h *hostComponents) initFirewallGate(ctx context.Context) (hostgate.Gate, e
 // adoptOrInstallFirewallTable adopts the cluster's existing firewall table, or installs it.
 func (h *hostComponents) adoptOrInstallFirewallTable(ctx context.Context, initial fence.Mode, until cluster.Instant) (hostgate.Gate, error) {
 	c := h.Config
-	g, err := fence.Open(ctx, fence.GateConfig{Cluster: c.Cluster, TrafficScope: fencedTrafficScope(c), InitialMode: initial, InitialLeaseEnd: until},
-		h.Log)
+	g, err := h.platform.OpenGate(ctx, fence.GateConfig{Cluster: c.Cluster, TrafficScope: fencedTrafficScope(c), InitialMode: initial, InitialLeaseEnd: until},
+		otherServerAddrs(c), h.Log)
 	if err != nil {
 		return nil, err
 	}
@@ -52,11 +52,11 @@ func (h *hostComponents) adoptOrInstallFirewallTable(ctx context.Context, initia
 	if err := h.addDiscoveredPortsToGate(ctx); err != nil {
 		h.Log.Warn("failed to add the server's other ports to the firewall gate, will retry", "err", err)
 	}
-	return hostgate.NewFirewall(g, otherServerAddrs(c)), nil
+	return g, nil
 }
 
 // firewall returns the firewall table that this agent controls, or nil if there is none.
-func (h *hostComponents) firewall() *fence.Gate {
+func (h *hostComponents) firewall() hostgate.Firewall {
 	h.fenceMu.Lock()
 	defer h.fenceMu.Unlock()
 	return h.fence
@@ -67,17 +67,17 @@ func (h *hostComponents) initVIPSet() error {
 	if err != nil {
 		return err
 	}
-	removeStaleVIPDevices(cfg, h.Log)
+	h.removeStaleVIPDevices(cfg)
 	if len(cfg.Addresses) == 0 {
 		return nil
 	}
 	cfg.MustProbeFirst = h.recovery.MayBeSuperseded
-	set, err := vip.New(cfg, h.Log)
+	set, err := h.platform.NewWriterVIPs(cfg, h.Log)
 	if err != nil {
 		return err
 	}
 	h.writerVIPs = set
-	h.vip = &vipAdapter{Set: set, clock: h.clock, log: h.Log, setCondition: func(why cluster.Reason, detail string) {
+	h.vip = &vipAdapter{WriterVIPs: set, clock: h.clock, log: h.Log, setCondition: func(why cluster.Reason, detail string) {
 		h.postEvent(func(l *mainLoop) { l.setConditionDetailOfSource(why, "bind", detail) })
 	}}
 	return nil

@@ -84,7 +84,9 @@ addresses: [{address: 192.0.2.9, interface: lo}]
 
 	remote := agentOf("db1", &hostComponents{isWitness: true, endpoints: &endpointmgr.Manager{}})
 	local := agentOf("db2", &hostComponents{workload: &databaseHost{Host: &dbhost.Host{Database: frozenServer{},
-		KeepaliveMonitor: clientconn.NewKeepaliveMonitor(fence.TrafficScope{Ports: []uint16{3306}}, nil)}}, endpoints: newCalledEndpoints(t)})
+		KeepaliveMonitor: clientconn.NewKeepaliveMonitor(func(ctx context.Context) ([]fence.ConnTimers, error) {
+			return fence.ListConnTimers(ctx, fence.TrafficScope{Ports: []uint16{3306}})
+		}, nil, nil)}}, endpoints: newCalledEndpoints(t)})
 	local.peerLink = newLinkedPeer(t, remote.registerHostInfoHandler)
 	got := local.InspectClientPath(t.Context())
 

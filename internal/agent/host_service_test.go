@@ -43,7 +43,7 @@ service: {ports: [80, 443]}
 	if err := found.Err(); err != nil {
 		t.Fatal(err)
 	}
-	a := &environment{Config: c, Log: slog.New(slog.DiscardHandler), Wall: time.Now, settings: c.ProtocolSettings(),
+	a := &environment{platform: localPlatform(), Config: c, Log: slog.New(slog.DiscardHandler), Wall: time.Now, settings: c.ProtocolSettings(),
 		events: make(chan loopEvent, 64), recorder: timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: "boot", Now: clock.Now})}
 	if err := a.activateConfig(c); err != nil {
 		t.Fatal(err)

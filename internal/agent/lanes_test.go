@@ -14,7 +14,6 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
-	"github.com/baton-db/baton/internal/fence"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/internal/platform/clock"
 )
@@ -37,7 +36,7 @@ func newStubExecutor() (*executor.Host, *timeline.Recorder) {
 		Self: "db1", Log: slog.New(slog.DiscardHandler), Time: executor.RealRuntime{}, BeginTimelineEvent: recorder.StartStepTimer,
 		SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
 		Gate: hostgate.NewFallback(), Lease: leasekeeper.NewRenewer(node.LeaseHolder{Self: "db1"}, leasekeeper.RenewerOptions{}), Sockets: stubSockets{},
-		PendingConns: &clientconn.PendingConns{Gate: func() *fence.Gate { return nil }},
+		PendingConns: &clientconn.PendingConns{Gate: func() clientconn.Gate { return nil }},
 		Addresses:    noopVIPs{}, Process: stoppedProcess{},
 		Settings: func() cluster.Settings { return cluster.Settings{} }, IsServerHung: no, WriteTimedOut: no,
 		OnFenced: func(cluster.Epoch) {}, ReportProgress: func(string) {},

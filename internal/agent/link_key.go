@@ -39,7 +39,7 @@ func listenForPeersWithoutCA(ctx context.Context, env *environment, voter *lease
 		_, facts := env.latestClusterState()
 		return facts[cluster.NodeName(n)].LinkKey
 	}
-	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c, c.Nodes), Log: env.Log, SelfSigned: true,
+	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c, c.Nodes), Log: env.Log, SelfSigned: true, Network: env.platform.PeerNetwork,
 		Server: key.ServerTLS(known), ClientTLS: func(n cluster.NodeName) *tls.Config { return key.ClientTLS(string(n), known) }})
 	if err != nil {
 		return nil, err

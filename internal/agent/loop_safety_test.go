@@ -91,7 +91,7 @@ func (stubWorkload) attachToLoop(*mainLoop) {}
 func TestNoFirewall_DisablesReplicationBlockingAndWarns(t *testing.T) {
 	l := newPrimaryLoop()
 	c := &config.Config{Node: "db1", Nodes: []config.Node{{Name: "db1"}}}
-	h := &hostComponents{environment: &environment{Config: c, Log: l.log}, gate: hostgate.NewFallback(), executor: &executor.Host{}, workload: stubWorkload{}}
+	h := &hostComponents{environment: &environment{platform: localPlatform(), Config: c, Log: l.log}, gate: hostgate.NewFallback(), executor: &executor.Host{}, workload: stubWorkload{}}
 	h.attachToLoop(l)
 	if !l.node.Host.NoFirewall {
 		t.Error("the loop does not know that this host cannot cut off replicas")

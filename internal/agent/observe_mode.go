@@ -163,7 +163,7 @@ func watchPrerequisites(ctx context.Context, env *environment, check func(contex
 			missing = check(ctx)
 		}
 		leftoverGate := ""
-		if present, err := fence.GateExists(ctx, env.Config.Cluster); err == nil && present {
+		if present, err := env.platform.GateExists(ctx, env.Config.Cluster); err == nil && present {
 			leftoverGate = fmt.Sprintf("the firewall table %s of a previous agent is still on this host and may block clients: remove it with `nft delete table inet %s`",
 				fence.TableName(env.Config.Cluster), fence.TableName(env.Config.Cluster))
 		}

@@ -29,7 +29,7 @@ func (h *hostComponents) initReaderVIPs() error {
 	if err != nil {
 		return err
 	}
-	removeStaleVIPDevices(cfg, h.Log)
+	h.removeStaleVIPDevices(cfg)
 	if len(c.Readers.Addresses) == 0 {
 		return nil
 	}

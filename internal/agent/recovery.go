@@ -45,7 +45,7 @@ func guardStepsDuringRecovery(steps *stepQueueRunner, m *recovery.Manager) {
 type recoveryStoreAdapter struct{ *storeClient }
 
 func (s recoveryStoreAdapter) LocalCopy(ctx context.Context) (cluster.Record, store.Archive, error) {
-	return s.ReadLocalCopy(ctx, s.etcd)
+	return s.etcd.ReadLocalCopy(ctx, s.Store)
 }
 
 func (s recoveryStoreAdapter) FormerEndpoints(ctx context.Context) ([]string, error) {
@@ -84,7 +84,7 @@ func (a recoveryAgentAdapter) ForgetGeneration(g cluster.Generation, before clus
 	if s.PrimaryEpoch.Epoch.Generation() == g {
 		s.PrimaryEpoch = errant.PrimaryEpoch{}
 	}
-	return s.save(a.Config.StateDir())
+	return s.save(a.Config.StateDir(), a.platform.WriteState)
 }
 
 func (a recoveryAgentAdapter) Supersede(g cluster.Generation) {

@@ -74,7 +74,7 @@ func TestReload_HandlesConfigChangesOnSIGHUP(t *testing.T) {
 			}
 			var log bytes.Buffer
 			var reloaded *config.Config
-			env := &environment{Config: c, Log: slog.New(slog.NewTextHandler(&log, nil)), settings: c.ProtocolSettings(), events: make(chan loopEvent, 16)}
+			env := &environment{platform: localPlatform(), Config: c, Log: slog.New(slog.NewTextHandler(&log, nil)), settings: c.ProtocolSettings(), events: make(chan loopEvent, 16)}
 			a := &Agent{environment: env, restarter: &restarter{environment: env}, reloader: &configReloader{environment: env,
 				onReloaded: func(c *config.Config) { reloaded = c }, watcherUpdates: make(chan []*nodewatch.Watcher, 1)}}
 			if err := a.activateConfig(c); err != nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
-	"github.com/baton-db/baton/internal/fence"
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
@@ -27,7 +26,7 @@ func countConnections(ctx context.Context, env *environment) {
 		call, cancel := context.WithTimeout(ctx, api.SampleInterval)
 		defer cancel()
 		var count *int
-		if n, err := fence.CountClientConns(call, fencedTrafficScope(env.activeConfig().Config)); err == nil {
+		if n, err := env.platform.CountClientConns(call, fencedTrafficScope(env.activeConfig().Config)); err == nil {
 			count = &n
 		} else {
 			env.Log.Debug("failed to count the client connections", "err", err)

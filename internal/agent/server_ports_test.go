@@ -25,7 +25,7 @@ func (s serverWithPorts) AdditionalPorts(context.Context) ([]uint16, error) { re
 // the firewall gate in between.
 func TestDiscoverPorts_KeepsKnownPortsAfterServerRestart(t *testing.T) {
 	const xPort, adminPort = 33060, 33062
-	h := &hostComponents{environment: &environment{Log: slog.New(slog.DiscardHandler)}}
+	h := &hostComponents{environment: &environment{platform: localPlatform(), Log: slog.New(slog.DiscardHandler)}}
 	discover := func(reported ...uint16) []uint16 {
 		h.portDiscovery.nextAt = 0
 		h.discoverPorts(t.Context(), serverWithPorts{ports: reported}, true)
@@ -53,7 +53,7 @@ func TestDiscoverPorts_KeepsKnownPortsAfterServerRestart(t *testing.T) {
 
 func TestDiscoverPorts_KeepsAdoptedPortsAfterAgentAndServerRestart(t *testing.T) {
 	setupTwoNamespaces(t)
-	env := &environment{Log: slog.New(slog.DiscardHandler), Config: &config.Config{Cluster: "ports", Node: "db1", Server: config.Server{Port: 3306},
+	env := &environment{platform: localPlatform(), Log: slog.New(slog.DiscardHandler), Config: &config.Config{Cluster: "ports", Node: "db1", Server: config.Server{Port: 3306},
 		Nodes: []config.Node{{Name: "db1", Role: cluster.DataRole, Address: netip.MustParseAddr("10.9.0.1")}}}}
 	runAgent := func(reported ...uint16) (gated []uint16) {
 		h := &hostComponents{environment: env}

@@ -54,9 +54,9 @@ func loadPersistentState(dir string) (persistentState, error) {
 }
 
 // save writes m atomically, so that the file is complete after a crash at any moment.
-func (m persistentState) save(dir string) error {
+func (m persistentState) save(dir string, write func(path string, state any) error) error {
 	m.HasErrant = true
-	if err := atomicfile.WriteJSON(filepath.Join(dir, stateFileName), m); err != nil {
+	if err := write(filepath.Join(dir, stateFileName), m); err != nil {
 		return fmt.Errorf("save the agent's state for epoch %d: %w", m.Epoch, err)
 	}
 	return nil

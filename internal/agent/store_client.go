@@ -26,7 +26,7 @@ import (
 type storeClient struct {
 	*store.Store
 	member      *embed.Member // embedded etcd member; nil for an external store
-	etcd        *store.Etcd
+	etcd        StoreBackend
 	liveness    *storeLiveness
 	clock       clock.Clock
 	log         *slog.Logger
@@ -44,7 +44,7 @@ func openStore(ctx context.Context, env *environment, liveness *storeLiveness) (
 	c := env.Config
 	s := &storeClient{wakePoller: make(chan struct{}, 1), liveness: liveness, clock: env.clock, log: env.Log, callTimeout: env.settings.StoreTimeout}
 	if c.Store.IsExternal() {
-		if err := s.dialExternalStore(c, env.activeConfig().Passwords.Store.Reveal()); err != nil {
+		if err := s.dialExternalStore(c, env.activeConfig().Passwords.Store.Reveal(), env.platform.DialStore); err != nil {
 			return nil, err
 		}
 	} else {
@@ -52,14 +52,14 @@ func openStore(ctx context.Context, env *environment, liveness *storeLiveness) (
 		for _, n := range c.Nodes {
 			peers[n.Name] = c.StorePeerAddress(n)
 		}
-		m, err := embed.Start(ctx, embed.Options{
+		backend, m, err := env.platform.StartStore(ctx, embed.Options{
 			Cluster: c.Cluster, Self: c.Node, Peers: peers, Generation: c.Shared.Recovery.Generation, DataDir: c.StoreDir(), RunDir: c.RunDir,
 			CA: storeCAFile(env), Cert: c.TLS.Cert, Key: c.TLS.Key, HeartbeatInterval: c.Store.Heartbeat, ElectionTimeout: c.Store.Election, Log: env.Log,
 		})
 		if err != nil {
 			return nil, err
 		}
-		s.member, s.etcd = m, m.Backend()
+		s.member, s.etcd = m, backend
 	}
 
 	s.Store = store.New(s.etcd, c.Cluster, store.Options{})
@@ -67,7 +67,7 @@ func openStore(ctx context.Context, env *environment, liveness *storeLiveness) (
 }
 
 // dialExternalStore connects to an external store.
-func (s *storeClient) dialExternalStore(c *config.Config, password string) error {
+func (s *storeClient) dialExternalStore(c *config.Config, password string, dial func(store.DialOptions) (StoreBackend, error)) error {
 	o := store.DialOptions{Endpoints: c.Store.Endpoints, User: c.Store.User, Password: password,
 		WatchIdleTimeout: c.Timing.Pace / 2}
 	if t := c.Store.TLS; t != (config.TLS{}) {
@@ -77,7 +77,7 @@ func (s *storeClient) dialExternalStore(c *config.Config, password string) error
 		}
 	}
 	var err error
-	if s.etcd, err = store.Dial(o); err != nil {
+	if s.etcd, err = dial(o); err != nil {
 		return err
 	}
 	return nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/platform/clock"
 )
@@ -21,12 +20,9 @@ const (
 // node runs it, so that it continues when any node is down.
 func runStoreMaintenance(ctx context.Context, env *environment, s *storeClient) {
 	reason, every := cluster.StoreNearlyFull, storeUsageCheckInterval
-	var check func(context.Context) (string, error)
+	check := s.etcd.Compact
 	if m := s.member; m != nil {
 		reason, every, check = cluster.StoreInconsistent, storeCompareInterval, m.CheckConsistency
-	} else {
-		compactor := store.NewCompactor(s.etcd)
-		check = func(ctx context.Context) (string, error) { return compactor.RunOnce(ctx, time.Now()) }
 	}
 
 	clock.RunEvery(ctx, every, func() {

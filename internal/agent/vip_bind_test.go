@@ -127,7 +127,7 @@ func TestVIPBind_FailureIsReportedAndRetried(t *testing.T) {
 			l.renewer = leasekeeper.NewRenewer(node.LeaseHolder{Current: lease.Lease{Epoch: 5, ExpiresAt: clock.Now().Add(time.Hour)}}, leasekeeper.RenewerOptions{})
 			h.Log, h.Lease = l.log, l.renewer
 			h.ClusterState = func() (cluster.Record, map[cluster.NodeName]cluster.Fact) { return l.node.Cache.Record, nil }
-			h.Addresses = &vipAdapter{Set: set, log: l.log,
+			h.Addresses = &vipAdapter{WriterVIPs: set, log: l.log,
 				setCondition: func(why cluster.Reason, detail string) { l.setConditionDetailOfSource(why, "bind", detail) }}
 			l.node.Cache.Record.Phase = cluster.PhasePromoting
 			l.timeline = recorder

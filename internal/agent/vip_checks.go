@@ -44,7 +44,7 @@ func (h *hostComponents) initLinkProber() {
 	if len(h.Config.Addresses) == 0 || h.Config.HostNode != "" {
 		return
 	}
-	prober, err := vip.NewLinkProber(vip.Config{Cluster: h.Config.Cluster}, h.Log)
+	prober, err := h.platform.NewLinkProber(vip.Config{Cluster: h.Config.Cluster}, h.Log)
 	if err != nil {
 		h.Log.Warn("this host cannot check the VIPs of other nodes", "err", err)
 		return

@@ -39,7 +39,7 @@ func (a *Agent) newLoop(state persistentState) *mainLoop {
 		node: node.New(id, nodeConfiguration(c), saved), clock: a.clock,
 		log: a.Log, wallClock: a.Wall, storeLiveness: a.storeLiveness, lastResponses: &a.lastResponses, timeline: a.recorder, liveState: a.liveState,
 		systemdUnit: installed.Cluster{Name: c.Cluster, File: c.File}.Unit(),
-		observeNow:  func() {}, state: state, saveState: func(m persistentState) error { return m.save(c.StateDir()) },
+		observeNow:  func() {}, state: state, saveState: func(m persistentState) error { return m.save(c.StateDir(), a.platform.WriteState) },
 	}
 
 	l.queryLeaseExpiry, l.pollStore, l.setHeartbeat = a.peers.QueryLeaseExpiry, a.store.pollNow, a.peers.SetHeartbeat
@@ -145,7 +145,7 @@ func (a *Agent) newMembershipManager() *membership.Manager {
 
 // newRecoveryManager creates the component that handles `baton recover` on this node.
 func (a *Agent) newRecoveryManager() (*recovery.Manager, error) {
-	return recovery.New(recovery.Options{Config: a.Config, ActiveConfig: a.activeConfigWithoutPasswords, SavedEpoch: a.state.Epoch, BootID: bootID(),
+	return recovery.New(recovery.Options{Config: a.Config, ActiveConfig: a.activeConfigWithoutPasswords, SavedEpoch: a.state.Epoch, BootID: a.platform.BootID,
 		Agent: recoveryAgentAdapter{a.host, a.opts.Successor, a.state}, Settings: a.settingsManager, Snapshot: a.liveState.Snapshot, Wall: a.Wall, Log: a.Log,
 		Failpoint: failpoints{file: a.opts.FailpointFile, log: a.Log}.trigger, Clock: a.clock,
 		LastServed: func() time.Time { return a.recorder.LastServed().At },
@@ -205,7 +205,7 @@ func (a *Agent) listenForPeers(ctx context.Context) (*peer.Link, error) {
 		return nil, err
 	}
 	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c, c.Nodes), LostNodes: peerAddresses(c, c.LostNodes), Server: id.ServerTLS(), Log: a.Log,
-		JoinTLS: id.JoinServerTLS(), IsJoinExpected: a.membership.HasOpenInvitations, Locate: a.witness.Locate,
+		JoinTLS: id.JoinServerTLS(), IsJoinExpected: a.membership.HasOpenInvitations, Locate: a.witness.Locate, Network: a.platform.PeerNetwork,
 		RenewalServerTLS: id.RenewalServerTLS(), RenewalClientTLS: func(n cluster.NodeName) *tls.Config { return id.RenewalClientTLS(string(n)) },
 		ClientTLS: func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) }})
 	if err != nil {

@@ -22,12 +22,10 @@ type KeepaliveMonitor struct {
 	detector convergence.KeepaliveDetector
 }
 
-// NewKeepaliveMonitor returns a monitor for this host's database ports. isPrimary reports whether
+// NewKeepaliveMonitor returns a monitor for the connections that list returns. isPrimary reports whether
 // this node is the primary.
-func NewKeepaliveMonitor(scope fence.TrafficScope, isPrimary func() bool) *KeepaliveMonitor {
-	return &KeepaliveMonitor{isPrimary: isPrimary, now: clock.Now, listConnTimers: func(ctx context.Context) ([]fence.ConnTimers, error) {
-		return fence.ListConnTimers(ctx, scope)
-	}}
+func NewKeepaliveMonitor(list func(context.Context) ([]fence.ConnTimers, error), isPrimary func() bool, c clock.Clock) *KeepaliveMonitor {
+	return &KeepaliveMonitor{isPrimary: isPrimary, now: c.Now, listConnTimers: list}
 }
 
 // keepalivePollInterval is how often the connections' counters are read. With ten thousand

@@ -19,13 +19,18 @@ const maxPauseDuration = 5 * time.Second
 // synRetransmitDelay is the time after which a client's kernel resends an unanswered SYN.
 const synRetransmitDelay = time.Second
 
+// Gate is the part of fence.Gate that pauses new connections.
+type Gate interface {
+	DelayNewConns(ctx context.Context, localAddrs []netip.Addr, maxDelay time.Duration) error
+}
+
 // PendingConns pauses the clients that connect to the VIPs during a switchover. The old primary
 // does not answer their SYN packets, because it would have to reset those connections later. The
 // packets are forwarded to the new primary instead.
 type PendingConns struct {
 	Scope fence.TrafficScope
 	At    []netip.AddrPort
-	Gate  func() *fence.Gate // returns the firewall gate; if it returns nil, nothing is paused
+	Gate  func() Gate // returns the firewall gate; if it returns nil, nothing is paused
 
 	mu           sync.Mutex
 	synForwarder *tickle.SYNForwarder // nil unless connections are paused

@@ -3,7 +3,6 @@ package dbhost
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -20,7 +19,7 @@ type commitDelay struct {
 	isAllowed atomic.Bool
 	wake      chan struct{}
 
-	mu           sync.Mutex
+	mu           clock.Mutex
 	currentDelay time.Duration
 }
 

@@ -15,7 +15,6 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
-	"github.com/baton-db/baton/internal/fence"
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
@@ -67,7 +66,7 @@ func (h *Host) watchUnmanagedReplicas(ctx context.Context) {
 	if len(dropped) > 0 {
 		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
-		_ = fence.DropConnections(call, h.opts.Config.Cluster, 0, nil) // the firewall rules expire by themselves, even if this call fails
+		_ = h.opts.Platform.DropConnections(call, h.opts.Config.Cluster, 0, nil) // the firewall rules expire by themselves, even if this call fails
 	}
 }
 
@@ -123,7 +122,7 @@ func (h *Host) disconnectReplicas(ctx context.Context, streams []unmanagedReplic
 		dropped[s.remote] = now.Add(unmanagedReplicaBlockTime)
 	}
 	c := h.opts.Config
-	err := fence.DropConnections(ctx, c.Cluster, uint16(c.ServerConfigOf(c.Node).Port), dropped)
+	err := h.opts.Platform.DropConnections(ctx, c.Cluster, uint16(c.ServerConfigOf(c.Node).Port), dropped)
 	if err != nil {
 		return err
 	}

@@ -3,11 +3,9 @@ package dbhost
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/netip"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,8 +27,8 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/compare"
-	"github.com/baton-db/baton/internal/db/drivers"
-	"github.com/baton-db/baton/internal/monitor/hoststat"
+	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // Host holds the components that a data node needs to manage its database server.
@@ -58,7 +56,6 @@ type Host struct {
 	checksumReader   *compare.Reader
 
 	progress          progressMonitor
-	cpuQueue          hoststat.RunQueue
 	disk              atomic.Pointer[detect.DiskState] // latest state of the data directory's disk
 	lastWriteDuration atomic.Int64                     // duration of the last successful write probe in ns; 0 if none in this epoch
 	isScanningBinlog  atomic.Bool                      // true while the primary searches its binary log for a replica's position
@@ -73,14 +70,10 @@ func Open(o Options) (*Host, error) {
 	return h, h.initDatabaseServer()
 }
 
-func (h *Host) initDatabaseServer() error {
+func (h *Host) initDatabaseServer() (err error) {
 	c := h.opts.Config
 	own := c.ServerConfigOf(c.Node)
 	passwords := h.opts.ActiveConfig().Passwords
-	driver, err := drivers.ForFlavor(own.Flavor)
-	if err != nil {
-		return fmt.Errorf("server.flavor: %w", err)
-	}
 	nodes := map[netip.AddrPort]cluster.NodeName{}
 	for n, at := range h.opts.OtherServers {
 		nodes[at] = n
@@ -88,7 +81,7 @@ func (h *Host) initDatabaseServer() error {
 	if h.channel, err = newReplicationChannelManager(h.opts); err != nil {
 		return err
 	}
-	server, err := driver.Open(db.Config{
+	server, err := h.opts.Platform.OpenServer(own.Flavor, db.Config{
 		Socket: own.Socket, ExtraPort: own.ExtraPort, TLS: h.opts.ServerTLS, PrepareAckRelease: !h.observeOnly,
 		Passwords: func() (agent, writer string) {
 			now := h.opts.ActiveConfig().Passwords
@@ -126,7 +119,7 @@ func (h *Host) initDatabaseServer() error {
 		stopCommand:  func() []string { return h.opts.ActiveConfig().Config.ServerConfigOf(c.Node).Stop },
 		mayKill:      func() bool { return h.opts.ActiveConfig().Config.ServerConfigOf(c.Node).KillHung },
 		pollInterval: func() time.Duration { return processPollInterval(h.settings, h.IsPrimary()) }, log: h.opts.Log,
-		onEvent: h.opts.Loop.OnProcessEvent, onFound: func() { h.observer.observeNow() }}
+		platform: h.opts.Platform, onEvent: h.opts.Loop.OnProcessEvent, onFound: func() { h.observer.observeNow() }}
 
 	h.applier.self, h.applier.wake = c.Node, make(chan struct{}, 1)
 	h.observer = &serverObserver{read: h.readServerState, process: h.process, pid: h.process.pid, interval: h.settings.PollInterval(), progress: &h.progress,
@@ -137,7 +130,7 @@ func (h *Host) initDatabaseServer() error {
 
 	h.commitDelay = newCommitDelay(server, h.opts.Log)
 	e := h.executor
-	e.SessionUseMu, e.SessionOpenMu = new(sync.Mutex), new(sync.Mutex)
+	e.SessionUseMu, e.SessionOpenMu = new(clock.Mutex), new(clock.Mutex)
 	e.Database, e.Process, e.CommitDelay = server, h.process, h.commitDelay
 	e.CompleteCommitWatch = func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, lastStatusTimeout)
@@ -165,7 +158,9 @@ func (h *Host) initDatabaseServer() error {
 			return len(s.Start) > 0 && len(s.Stop) > 0
 		},
 		query: func(ctx context.Context) (bool, error) { return server.IsEmpty(ctx, own.Replication.User) }}
-	h.KeepaliveMonitor = clientconn.NewKeepaliveMonitor(h.opts.ClientTraffic, h.IsPrimary)
+	h.KeepaliveMonitor = clientconn.NewKeepaliveMonitor(func(ctx context.Context) ([]fence.ConnTimers, error) {
+		return h.opts.Platform.ListConnTimers(ctx, h.opts.ClientTraffic)
+	}, h.IsPrimary, h.opts.Clock)
 	h.ErrantData, err = errant.Open(errant.Options{Cluster: c.Cluster, Node: c.Node, Flavor: own.Flavor,
 		BinlogProgram: own.Binlog, Container: own.Container, AuditDir: c.LostTransactionsDir(), StateDir: c.StateDir(), Database: server, Link: h.Cloner.Link, Log: h.opts.Log,
 		MaxSavedLogBytes: func() int64 { return int64(h.opts.ActiveConfig().Config.Rejoin.KeepLog) },

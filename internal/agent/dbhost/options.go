@@ -44,6 +44,7 @@ type Options struct {
 	Timeline  *timeline.Recorder
 	Wall      func() time.Time
 	Clock     clock.Clock
+	Platform  Platform
 	Log       *slog.Logger
 }
 

@@ -7,7 +7,6 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/ops/preflight"
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
@@ -34,7 +33,7 @@ func (h *Host) watchSuitabilityAsPrimary(ctx context.Context) {
 		}
 		start, checkedAt = server.Incarnation, now
 		call, cancel := context.WithTimeout(ctx, h.opts.ActiveConfig().Settings.HangTimeout)
-		unfit, filters, err := preflight.CheckSuitableAsPrimary(call, c, db.Account{User: c.ServerConfigOf(c.Node).User,
+		unfit, filters, err := h.opts.Platform.CheckSuitableAsPrimary(call, c, db.Account{User: c.ServerConfigOf(c.Node).User,
 			Password: h.opts.ActiveConfig().Passwords.Agent.Reveal()})
 		cancel()
 		if err != nil {

@@ -19,11 +19,9 @@ import (
 
 	"github.com/baton-db/baton/internal/agent/executor"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/fence"
 	"github.com/baton-db/baton/internal/platform/clock"
 	"github.com/baton-db/baton/internal/platform/container"
 	"github.com/baton-db/baton/internal/platform/proc"
-	"github.com/baton-db/baton/internal/platform/realtime"
 	commands "github.com/baton-db/baton/internal/platform/runcmd"
 )
 
@@ -64,6 +62,7 @@ type serverProcess struct {
 	stopCommand       func() []string
 	mayKill           func() bool
 	pollInterval      func() time.Duration // interval between two polls of the process
+	platform          Platform
 	log               *slog.Logger
 	onEvent           func(proc.State) // called when the process changes state
 	onFound           func()           // called when a new server process listens on the socket
@@ -94,7 +93,7 @@ func (p *serverProcess) run(ctx context.Context) {
 func (p *serverProcess) find(ctx context.Context) (proc.ID, bool) {
 	call, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	id, err := proc.FindBySocket(call, p.socket)
+	id, err := p.platform.FindProcess(call, p.socket)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.hasSearched = true
@@ -113,7 +112,7 @@ func (p *serverProcess) find(ctx context.Context) (proc.ID, bool) {
 
 // watch monitors one process until it has exited.
 func (p *serverProcess) watch(ctx context.Context, id proc.ID) {
-	events, err := proc.Watch(ctx, id, p.pollInterval)
+	events, err := p.platform.WatchProcess(ctx, id, p.pollInterval)
 	if err != nil && !errors.Is(err, proc.ErrGone) {
 		p.log.Warn("failed to watch the server's process, will retry; until then the server is assumed to be running", "pid", id.PID, "err", err)
 	}
@@ -121,7 +120,7 @@ func (p *serverProcess) watch(ctx context.Context, id proc.ID) {
 		if !clock.Sleep(ctx, processSearchInterval) {
 			return
 		}
-		events, err = proc.Watch(ctx, id, p.pollInterval)
+		events, err = p.platform.WatchProcess(ctx, id, p.pollInterval)
 	}
 	if err != nil {
 		p.setState(proc.Gone)
@@ -164,7 +163,7 @@ const ShuttingDown proc.State = "shutting down"
 // removes its unix socket at that point. A cleanup job could also remove the socket, so the TCP
 // ports must be closed as well.
 func (p *serverProcess) awaitShutdown(ctx context.Context, begun chan<- struct{}) {
-	if err := proc.WaitForFileRemoval(ctx, p.socket); err != nil {
+	if err := p.platform.WaitForFileRemoval(ctx, p.socket); err != nil {
 		if ctx.Err() == nil {
 			p.log.Warn("failed to watch the server's socket: a shutdown will be detected only when the process exits", "err", err)
 		}
@@ -176,7 +175,7 @@ func (p *serverProcess) awaitShutdown(ctx context.Context, begun chan<- struct{}
 	late := time.NewTimer(portCloseTimeout)
 	defer late.Stop()
 	for {
-		listens, err := fence.IsListening(ctx, p.ports)
+		listens, err := p.platform.IsListening(ctx, p.ports)
 		if err == nil && !listens {
 			close(begun)
 			return
@@ -284,7 +283,7 @@ func (p *serverProcess) Kill() error {
 	}
 
 	p.log.Warn("killing the server", "pid", id.PID)
-	if err := proc.Signal(id, unix.SIGKILL); err != nil && !errors.Is(err, proc.ErrGone) {
+	if err := p.platform.SignalProcess(id, unix.SIGKILL); err != nil && !errors.Is(err, proc.ErrGone) {
 		return err
 	}
 
@@ -344,10 +343,7 @@ func (p *serverProcess) runCommand(ctx context.Context, what string, command []s
 	cmd.WaitDelay = time.Second
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
-	err := realtime.StartAtNormalPriority(cmd) // start at normal priority: the server must not inherit real-time priority
-	if err == nil {
-		err = cmd.Wait()
-	}
+	err := p.platform.RunServerCommand(cmd)
 	if err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		err = cmp.Or(context.Cause(ctx), err)
 		return fmt.Errorf("%s the server with %q: %w: output: %s", what, commands.Redact(ctx, strings.Join(command, " ")), err,

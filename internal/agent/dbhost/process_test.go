@@ -24,7 +24,7 @@ func startKillableProcess(t *testing.T) (*serverProcess, *exec.Cmd, *[]proc.Stat
 	}
 
 	var events []proc.State
-	return &serverProcess{hasSearched: true, id: id, alive: true, log: slog.New(slog.DiscardHandler),
+	return &serverProcess{platform: LocalPlatform(), hasSearched: true, id: id, alive: true, log: slog.New(slog.DiscardHandler),
 		onEvent: func(k proc.State) { events = append(events, k) }}, cmd, &events
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/detect"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/fence"
 	"github.com/baton-db/baton/internal/monitor/hoststat"
 	"github.com/baton-db/baton/internal/platform/clock"
 )
@@ -132,7 +131,7 @@ func (h *Host) sampleWhileServerIsSlow(ctx context.Context) {
 		s := detect.ActivitySample{At: h.opts.Clock.Now(), Threads: threads, InnoDBSample: engine,
 			LogWritten: logs.WasWrittenSince(before), LogSent: m.awaitsAck.Load() && logs.WasReadSince(before)}
 		if queued.hasLasted(period*3/2, s.At) {
-			answered, _ := fence.CountConnsWithRecentResponse(ctx, h.opts.ClientTraffic, s.At.Sub(began)+hang, period)
+			answered, _ := h.opts.Platform.CountConnsWithRecentResponse(ctx, h.opts.ClientTraffic, s.At.Sub(began)+hang, period)
 			s.ServesOtherClients = answered > 0
 		}
 		progress = progress.Observe(s, hang)

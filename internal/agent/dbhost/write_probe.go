@@ -146,7 +146,7 @@ func (h *Host) watchCPUStarvation(ctx context.Context, probeTimeout time.Duratio
 // hangTimeout returns how long the server may be unresponsive before it counts as hung. The timeout
 // is longer if the server may only be waiting for a CPU.
 func (h *Host) hangTimeout(s cluster.Settings) time.Duration {
-	if h.cpuQueue.IsPersistentlyLong() {
+	if h.opts.Platform.IsCPUQueueLong() {
 		return max(s.HangTimeout, 2*s.GracePeriod())
 	}
 	return s.HangTimeout

@@ -57,8 +57,8 @@ func TestWriteProbe_ClearsFailureAfterDemotion(t *testing.T) {
 		l := &writeResultRecorder{last: WriteProbeResult{FailureDetail: "disk full"}}
 		c := &config.Config{Node: "db1"}
 		c.Detection.Normal = time.Second
-		h := &Host{opts: Options{Config: c, Loop: l, ActiveConfig: func() *config.Active { return &config.Active{Config: c} },
-			Timeline: timeline.NewRecorder(timeline.Options{})}, process: &serverProcess{},
+		h := &Host{opts: Options{Config: c, Platform: LocalPlatform(), Loop: l, ActiveConfig: func() *config.Active { return &config.Active{Config: c} },
+			Timeline: timeline.NewRecorder(timeline.Options{})}, process: &serverProcess{platform: LocalPlatform()},
 			executor: &executor.Host{ClusterState: func() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
 				return cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db2"}, nil
 			}}}

@@ -4,8 +4,10 @@ package hostgate
 
 import (
 	"context"
+	"log/slog"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/baton-db/baton/internal/agent/executor"
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -21,9 +23,24 @@ type Gate interface {
 	OpenUntil(ctx context.Context, until cluster.Instant) error
 }
 
-// NewFirewall returns the gate that g enforces. peerServers are the other nodes' database servers.
-func NewFirewall(g *fence.Gate, peerServers map[cluster.NodeName]netip.AddrPort) Gate {
-	return firewallGate{g, peerServers}
+// Firewall is a gate that the kernel enforces. See fence.Gate for the methods.
+type Firewall interface {
+	Gate
+	DelayNewConns(ctx context.Context, localAddrs []netip.Addr, maxDelay time.Duration) error
+	DiscoveredPorts() []uint16
+	SetDiscoveredPorts(ctx context.Context, ports []uint16) error
+	ExternalChanges() <-chan fence.ExternalFirewallChange
+	Remove(context.Context) error
+	Detach()
+}
+
+// OpenFirewall adopts or installs the nftables gate. peerServers are the other nodes' database servers.
+func OpenFirewall(ctx context.Context, c fence.GateConfig, peerServers map[cluster.NodeName]netip.AddrPort, log *slog.Logger) (Firewall, error) {
+	g, err := fence.Open(ctx, c, log)
+	if err != nil {
+		return nil, err
+	}
+	return firewallGate{g, peerServers}, nil
 }
 
 // firewallGate adapts fence.Gate to the Gate interface, which uses node names instead of addresses.

@@ -2,12 +2,12 @@ package hostgate
 
 import (
 	"context"
-	"sync"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // onDemandFirewallGate delays the installation of Baton's firewall rules on a host that Baton has
@@ -17,7 +17,7 @@ import (
 type onDemandFirewallGate struct {
 	open func(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error)
 
-	mu   sync.Mutex
+	mu   clock.Mutex
 	gate Gate // the real firewall gate; nil until first needed
 }
 

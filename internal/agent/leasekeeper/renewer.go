@@ -48,7 +48,7 @@ type Renewer struct {
 	requestVotesNow chan struct{} // triggers an immediate request to the voters
 	releasedLease   atomic.Pointer[cluster.ReleasedLease]
 
-	mu             sync.Mutex
+	mu             clock.Mutex
 	holder         node.LeaseHolder
 	votesWantedAt  cluster.Instant // when PrepareVoterChange last triggered a vote request
 	publishedState atomic.Pointer[public.LeaseState]

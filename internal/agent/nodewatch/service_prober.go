@@ -64,7 +64,7 @@ func ServiceTarget(c *config.Config, n cluster.NodeName, at netip.AddrPort) prob
 	return probe.Target{Node: n, Address: at.Addr(), Port: at.Port(), TCPOnly: true, HostTimeout: t.Host, PortTimeout: t.Port}
 }
 
-// Probe runs one probe of the node's host or of the service's port. It implements nodeProber.
+// Probe runs one probe of the node's host or of the service's port. It implements Prober.
 func (p *serviceProber) Probe(ctx context.Context, layer detect.ProbeKind) probe.Result {
 	if layer != detect.PortProbe {
 		return p.Prober.Probe(ctx, layer)

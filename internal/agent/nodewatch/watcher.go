@@ -17,9 +17,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// nodeProber runs the probes of one other node: probe.Prober for a database server, serviceProber
+// Prober runs the probes of one other node: probe.Prober for a database server, serviceProber
 // for a service.
-type nodeProber interface {
+type Prober interface {
 	ProbeKinds() []detect.ProbeKind
 	Probe(ctx context.Context, layer detect.ProbeKind) probe.Result
 	ResetConnectErrors(ctx context.Context)
@@ -31,7 +31,7 @@ type nodeProber interface {
 // loop.
 type Watcher struct {
 	node    cluster.NodeName
-	prober  nodeProber
+	prober  Prober
 	limits  detect.HealthCheckLimits
 	timeout func(detect.ProbeKind) time.Duration // timeout of one probe
 	report  func(cluster.NodeName, detect.ProbeKind, cluster.HealthResult)
@@ -56,6 +56,7 @@ type Options struct {
 	Servers map[cluster.NodeName]netip.AddrPort // the other data nodes
 	// DatabaseTarget returns the target for probing the database server of node n.
 	DatabaseTarget func(c *config.Config, n cluster.NodeName, port uint16, password string) probe.Target
+	NewProber      func(probe.Target) (Prober, error)
 	ClusterRecord  func() cluster.Record
 	// OnResponse records that a node has served a probe, and the interval until the next probe.
 	// HasResponded reports whether that has happened since the agent started.
@@ -103,11 +104,11 @@ func NewWatchers(o Options) ([]*Watcher, error) {
 	return all, nil
 }
 
-func newNodeProber(o Options, n cluster.NodeName, at netip.AddrPort, passwords config.Passwords) (nodeProber, error) {
+func newNodeProber(o Options, n cluster.NodeName, at netip.AddrPort, passwords config.Passwords) (Prober, error) {
 	if o.Config.IsService() {
 		return newServiceProber(o, n, at)
 	}
-	return probe.New(o.DatabaseTarget(o.Config, n, at.Port(), passwords.Probe.Reveal()))
+	return o.NewProber(o.DatabaseTarget(o.Config, n, at.Port(), passwords.Probe.Reveal()))
 }
 
 // Run runs the watchers until ctx is cancelled.

@@ -250,7 +250,7 @@ func (l *MessageClient) dial(connectTimeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(l.ctx, time.Second)
 	defer cancel()
 	at := l.link.currentAddress(l.To, l.link.opts.Nodes[l.To])
-	plain, err := (&net.Dialer{KeepAlive: -1, Timeout: connectTimeout}).DialContext(ctx, "tcp", at.String())
+	plain, err := l.link.opts.network().Dial(ctx, &net.Dialer{KeepAlive: -1, Timeout: connectTimeout}, at)
 	if err != nil {
 		return nil, fmt.Errorf("message connection to %s: %w", l.To, err)
 	}

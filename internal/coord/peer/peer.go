@@ -68,6 +68,7 @@ type Options struct {
 
 	// StreamIdleTimeout is how long a stream may transfer no data. Zero means 2 minutes.
 	StreamIdleTimeout time.Duration
+	Network           Network // nil means TCP
 	Log               *slog.Logger
 }
 
@@ -133,7 +134,7 @@ func Listen(ctx context.Context, o Options) (*Link, error) {
 	if !ok {
 		return nil, fmt.Errorf("listen for the other agents: node %s is not among the configured nodes", o.Self)
 	}
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", at.String())
+	listener, err := o.network().Listen(ctx, at)
 	if err != nil {
 		return nil, fmt.Errorf("listen for the other agents (peer.port): %w", err)
 	}
@@ -164,7 +165,7 @@ func (l *Link) newHTTPClient(n cluster.NodeName, addr netip.AddrPort, conf *tls.
 		Interval: 5 * time.Second, Count: 3}}
 	return &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return dialer.DialContext(ctx, "tcp", l.currentAddress(n, addr).String())
+			return l.opts.network().Dial(ctx, dialer, l.currentAddress(n, addr))
 		},
 		TLSClientConfig:     conf,
 		TLSHandshakeTimeout: dialTimeout,
