@@ -69,19 +69,23 @@ func (c *client) writeNext() {
 		return
 	}
 	w.scheduleAfter(time.Second, next) // time out if the server does not respond
-	w.scheduleAfter(w.net.delay(c.hostIndex, h.i), func() {
-		if !h.gateAllowsRequests() || !h.srv.isWritable() || h.srv.readOnlyPending || h.srv.backupLock || h.srv.large.committing {
-			return
+	w.scheduleAfter(w.net.delay(c.hostIndex, h.i), func() { h.receiveWrite(next) })
+}
+
+// receiveWrite handles a client's write that has reached the host. It calls onAck if the client gets OK.
+func (h *host) receiveWrite(onAck func()) {
+	if !h.gateAllowsRequests() || !h.srv.isWritable() || h.srv.readOnlyPending || h.srv.backupLock || h.srv.large.committing {
+		return
+	}
+	w := h.w
+	v := &clientWrite{n: len(w.writes)}
+	w.writes = append(w.writes, v)
+	h.srv.commitTxn(v, 0, func(ok bool) {
+		if !ok || !h.gateAllowsResponses() || !h.srv.isResponsive() {
+			return // the response does not leave the host
 		}
-		v := &clientWrite{n: len(w.writes)}
-		w.writes = append(w.writes, v)
-		h.srv.commitTxn(v, 0, func(ok bool) {
-			if !ok || !h.gateAllowsResponses() || !h.srv.isResponsive() {
-				return // the response does not leave the host
-			}
-			w.acknowledge(v, h)
-			next()
-		})
+		w.acknowledge(v, h)
+		onAck()
 	})
 }
 

@@ -95,7 +95,11 @@ func (h *host) clock() cluster.Instant {
 	if h.clockStoppedAt != 0 {
 		now = h.clockStoppedAt
 	}
-	return cluster.Instant(float64(now-h.bootAt)*h.clockRate) + 1
+	return readClock(now-h.bootAt, h.clockRate)
+}
+
+func readClock(sinceBoot int64, rate float64) cluster.Instant {
+	return cluster.Instant(float64(sinceBoot)*rate) + 1
 }
 
 // pause suspends the whole virtual machine for d: its agent, its server and, if stopClock is true,
@@ -196,12 +200,20 @@ func (h *host) boundVIPs() []string {
 
 // extendLease passes a new lease expiry time to the kernel's gate and VIP.
 func (h *host) extendLease(until cluster.Instant) {
-	if h.gate.until = until; h.gate.mode != reconcile.GateClientsPaused {
-		h.gate.mode = reconcile.GateOpenLeased
-	}
+	h.openGateUntil(until)
 	if !h.isLost() { // the check reads the current store
 		h.w.checkGrant(h, until)
 	}
+	h.extendVIP(until)
+}
+
+func (h *host) openGateUntil(until cluster.Instant) {
+	if h.gate.until = until; h.gate.mode != reconcile.GateClientsPaused {
+		h.gate.mode = reconcile.GateOpenLeased
+	}
+}
+
+func (h *host) extendVIP(until cluster.Instant) {
 	if bound, _ := h.vipStatus(); bound {
 		h.vip.until = h.vipExpiry(until)
 	}
@@ -230,6 +242,11 @@ func (w *world) isBlockedByGate(r, source *host) bool {
 func (h *host) crash() {
 	h.w.trace(string(h.name), "host lost power")
 	h.killAgent()
+	h.losePower()
+}
+
+// losePower stops everything on the host except its agent.
+func (h *host) losePower() {
 	if h.srv != nil {
 		h.srv.crash("together with its host")
 		if h.w.isMySQL() {
@@ -253,9 +270,7 @@ func (h *host) start() {
 	if h.up || h.isWitnessWithoutMachine() {
 		return
 	}
-	h.w.trace(string(h.name), "host booted")
-	h.up, h.bootAt, h.grants = true, h.w.now, nil // the monotonic clock restarts from zero
-	h.boots++
+	h.boot()
 	delete(h.store.lastRenewalSent, h.name)
 	h.startAgent()
 	if witness := h.localWitness(); witness != nil {
@@ -264,6 +279,12 @@ func (h *host) start() {
 	if h.isData {
 		h.w.scheduleAfter(h.w.randomDuration(200*time.Millisecond, 2*time.Second), h.startServer)
 	}
+}
+
+func (h *host) boot() {
+	h.w.trace(string(h.name), "host booted")
+	h.up, h.bootAt, h.grants = true, h.w.now, nil // the monotonic clock restarts from zero
+	h.boots++
 }
 
 // startServer starts the database server or the service of a data node.

@@ -53,17 +53,21 @@ func (a *agent) installCopy(ctx context.Context, s reconcile.Step) error {
 	case r.RejoinOf(h.name) == nil || r.Rejoin.ID != s.RequestID || r.MayElectionNeedDataOf(h.name):
 		return errors.New("the cluster record changed during the copy")
 	}
-	committed := donor.log
-	if len(donor.pendingCommits) > 0 {
-		committed = committed[:donor.pendingCommits[0].index]
-	}
 	w.checkRecloneTarget(h)
 	a.checkDiscardedWrites(h.srv.log)
 	h.unfinishedReclone, h.pendingRewind = s.RequestID, nil
 	a.n.SetUnfinishedReclone(recloneInProgress)
 	h.markFaulted()
-	h.srv.replaceData(donor, committed)
+	h.srv.replaceData(donor, donor.committedLog())
 	return nil
+}
+
+// committedLog returns the log up to the first commit that waits for an acknowledgement.
+func (s *server) committedLog() []txn {
+	if len(s.pendingCommits) > 0 {
+		return s.log[:s.pendingCommits[0].index]
+	}
+	return s.log
 }
 
 // replaceData stops the server and gives it a new data directory with the given part of the donor's log.
