@@ -4,7 +4,8 @@
 //
 // The agent makes no decisions itself: package decide computes the next cluster record, and package
 // reconcile computes the steps for this host. Two rules must always hold: the main loop never waits
-// for the store, the server or the kernel, and lease renewal never waits for the main loop.
+// for the store, the server or the disk, and lease renewal never waits for the main loop. The loop
+// waits for the kernel only while a lease renewal extends the timeouts of the gate and the VIPs.
 package agent
 
 import (
@@ -84,6 +85,7 @@ type Agent struct {
 	voter *leasekeeper.Voter
 	peers *leasekeeper.Peers
 
+	stateWriter   *stateWriter
 	storeLiveness *storeLiveness
 	storeAccess   *storeAccess
 	store         *storeClient // set once this node has joined the store, like history
@@ -152,9 +154,10 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	if a.state, err = loadPersistentState(c.StateDir()); err != nil {
 		return nil, err
 	}
+	a.stateWriter = newStateWriter(func(s persistentState) error { return s.save(c.StateDir(), env.platform.WriteState) }, a.Log)
 	a.host = newHostComponents(env, a.state.Epoch != 0)
 	a.inspector = &hostInspector{env, a.host, a.storeAccess}
-	a.restarter = &restarter{environment: env, successor: o.Successor, store: a.storeAccess}
+	a.restarter = &restarter{environment: env, successor: o.Successor, state: a.stateWriter, store: a.storeAccess}
 	a.reloader = &configReloader{environment: env, onReloaded: o.Reloaded, lastResponses: &a.lastResponses, watcherUpdates: make(chan []*nodewatch.Watcher, 1)}
 	a.settingsManager = a.newSettingsManager()
 	if a.recovery, err = a.newRecoveryManager(); err != nil {
@@ -282,8 +285,9 @@ func (a *Agent) run(ctx context.Context) error {
 	a.startGoroutine(func() { a.reloader.watchNodes(work) })
 	a.startGoroutine(func() { applier.ReloadOnSignal(work, a.opts.Reload) })
 	a.startGoroutine(func() { applier.Run(work) })
-	looped := make(chan struct{})
-	go func() { defer close(looped); a.loop.run(work, a.events) }()
+	looping, endLooping := context.WithCancel(context.WithoutCancel(ctx))
+	a.startGoroutine(func() { a.stateWriter.run(looping) })
+	a.startGoroutine(func() { defer endLooping(); a.loop.run(work, a.events) })
 	a.Log.Info("agent started", "build", a.opts.Build, "mode", a.Config.Mode, "incarnation", a.incarnation, "lease", a.settings.Lease)
 
 	<-ctx.Done()
@@ -292,7 +296,6 @@ func (a *Agent) run(ctx context.Context) error {
 	role.resignPrimaryRole(work)
 	a.witness.HandOver(work)
 	stop()
-	<-looped
 	a.goroutines.Wait()
 	end, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()

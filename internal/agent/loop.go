@@ -26,7 +26,7 @@ import (
 
 // mainLoop is the agent's main loop. It collects observations, calls the decision logic, updates the
 // cluster record and starts steps. One goroutine owns it, and it never waits for the store, the
-// server or the kernel. All slow work runs in other goroutines, which send their results back as
+// server or the disk. All slow work runs in other goroutines, which send their results back as
 // events.
 type mainLoop struct {
 	node      node.Node // this node's observations and the decisions based on them
@@ -49,8 +49,8 @@ type mainLoop struct {
 	components       [stageCount][]loopComponent
 
 	state        persistentState
-	saveState    func(persistentState) error
-	errantData   *errant.Manager // manages errant transactions; nil on a witness
+	saveState    func(persistentState) // does not wait for the disk
+	errantData   *errant.Manager       // manages errant transactions; nil on a witness
 	preheater    *preheat.Preheater
 	clientLedger *clientconn.ConnectionTracker // nil if client connections are not tracked
 
@@ -264,9 +264,7 @@ func (l *mainLoop) onClusterRecord(r cluster.Record, rev cluster.Revision) {
 		r.CurrentAckQuorum().Members, "detail", r.Detail)
 	if r.Epoch > l.state.Epoch {
 		l.state.Epoch = r.Epoch
-		if err := l.saveState(l.state); err != nil {
-			l.log.Error("failed to save the agent's state", "err", err)
-		}
+		l.saveState(l.state)
 	}
 
 	if l.preheater != nil {

@@ -34,9 +34,9 @@ func TestMainLoop_StepSeesLatestClusterRecord(t *testing.T) {
 			return node.StepResult{}, nil
 		}}
 
-	// The loop has state to save, and the disk is slower than the steps.
+	// The loop has state to save, and is slower than the steps.
 	l.state.Errant = gtid.MustParse("0-1-9")
-	l.saveState = func(persistentState) error { l.stepQueues.runningSteps.Wait(); return nil }
+	l.saveState = func(persistentState) { l.stepQueues.runningSteps.Wait() }
 
 	l.node.Cache.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2",
 		Previous: "db1", Planned: true}

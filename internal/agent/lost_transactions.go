@@ -41,9 +41,7 @@ func (l *mainLoop) updateErrantState() {
 	}
 
 	l.state = m
-	if err := l.saveState(m); err != nil {
-		l.log.Error("failed to save the agent's state", "err", err)
-	}
+	l.saveState(m)
 }
 
 // LostTransactionReports lists this node's reports on lost (errant) transactions. It implements

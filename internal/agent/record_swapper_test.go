@@ -32,7 +32,7 @@ func TestRecordUpdate_StartsSwitchoverOnlyIfRequestIsUnchanged(t *testing.T) {
 func TestRecordUpdate_CompletedRequestIsNotExecutedAgain(t *testing.T) {
 	l := newPrimaryLoop()
 	l.timeline, l.observeNow = newRecorderInSwitch(5), func() {}
-	l.saveState = func(persistentState) error { return nil }
+	l.saveState = func(persistentState) {}
 	l.node.Cache.UpdateRequest(cluster.Request{ID: "pause", Kind: cluster.RequestPause}, 52, clock.Now())
 	l.node.Cache.UpdateRequest(cluster.Request{ID: "resume", Kind: cluster.RequestResume}, 53, clock.Now())
 	paused := l.node.Cache.Record

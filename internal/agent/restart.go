@@ -25,6 +25,7 @@ type restarter struct {
 	*environment
 	successor ReplacementBinary // nil if the agent cannot restart itself
 	store     *storeAccess
+	state     *stateWriter
 	// renewer and history are set before the main loop starts. Use them only after the loop has
 	// answered a call.
 	renewer *leasekeeper.Renewer
@@ -48,6 +49,9 @@ func (r *restarter) PrepareRestart(ctx context.Context) (func() error, error) {
 		return nil, err
 	}
 	if err := r.checkRestartAllowed(ctx); err != nil {
+		return nil, err
+	}
+	if err := r.state.awaitWrite(ctx); err != nil {
 		return nil, err
 	}
 	if m := s.member; m != nil {

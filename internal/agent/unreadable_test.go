@@ -106,7 +106,7 @@ func TestUnreadableStoreValue_IsReportedAndIgnored(t *testing.T) {
 func newHealthyReplicaLoop(t *testing.T, good map[string]any) (*mainLoop, []string) {
 	t.Helper()
 	l := &mainLoop{log: slog.New(slog.DiscardHandler), wallClock: time.Now, storeLiveness: &storeLiveness{}, voter: &leasekeeper.Voter{}, observeNow: func() {},
-		saveState: func(persistentState) error { return nil }, endpoints: &endpointmgr.Manager{}, hooks: &hooks.Set{},
+		saveState: func(persistentState) {}, endpoints: &endpointmgr.Manager{}, hooks: &hooks.Set{},
 		timeline: timeline.NewRecorder(timeline.Options{Node: "db2", Clock: "c", Now: clock.Now}),
 		node: node.Node{Identity: node.Identity{Self: "db2", Agent: "b", Mode: cluster.ModeActive},
 			Configuration: node.Configuration{ConfigHash: "c", Settings: cluster.Settings{

@@ -39,7 +39,7 @@ func (a *Agent) newLoop(state persistentState) *mainLoop {
 		node: node.New(id, nodeConfiguration(c), saved), clock: a.clock,
 		log: a.Log, wallClock: a.Wall, storeLiveness: a.storeLiveness, lastResponses: &a.lastResponses, timeline: a.recorder, liveState: a.liveState,
 		systemdUnit: installed.Cluster{Name: c.Cluster, File: c.File}.Unit(),
-		observeNow:  func() {}, state: state, saveState: func(m persistentState) error { return m.save(c.StateDir(), a.platform.WriteState) },
+		observeNow:  func() {}, state: state, saveState: a.stateWriter.put,
 	}
 
 	l.queryLeaseExpiry, l.pollStore, l.setHeartbeat = a.peers.QueryLeaseExpiry, a.store.pollNow, a.peers.SetHeartbeat
@@ -78,6 +78,7 @@ func (a *Agent) newLoop(state persistentState) *mainLoop {
 	l.node.SetRepairCommand(cluster.HookFailed, "baton hook clear")
 	l.node.SetHasBlockingHooks(l.hooks.HasBlockingHooks())
 	a.attachComponents(l)
+	a.stateWriter.delaySteps(l.stepQueues)
 	if c.Shared.Recovery.Generation != 0 {
 		guardStepsDuringRecovery(l.stepQueues, a.recovery)
 	}
