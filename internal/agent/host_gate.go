@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/agent/hostgate"
+	"github.com/baton-db/baton/internal/agent/leasekeeper"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/endpoint/vip"
@@ -86,8 +87,10 @@ func (h *hostComponents) initVIPSet() error {
 // extendKernelTimeouts sets the timeouts of the firewall gate and of the VIPs in the kernel to the
 // lease's expiry time.
 func (h *hostComponents) extendKernelTimeouts(ctx context.Context, until cluster.Instant) error {
-	if err := h.gate.OpenUntil(ctx, until); err != nil {
-		return err
+	if err := h.gate.OpenUntil(ctx, until); errors.Is(err, fence.ErrLeaseExpired) {
+		return err // the gate works, but the renewal was late
+	} else if err != nil {
+		return fmt.Errorf("%w: %w", leasekeeper.ErrGateNotExtended, err)
 	}
 	if err := h.vip.Extend(ctx, until); err != nil && !errors.Is(err, vip.ErrNotBound) {
 		return fmt.Errorf("extend the VIP lifetime: %w", err)

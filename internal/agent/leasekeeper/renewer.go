@@ -21,6 +21,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
+// ErrGateNotExtended marks the errors of RenewerOptions.ExtendInKernel that concern the firewall gate.
+var ErrGateNotExtended = errors.New("set the timeout of the firewall gate")
+
 // RenewerOptions connects a Renewer to the store, the voters and the kernel. Only OnLateRenewal, which
 // runs in its own goroutine, may wait for the main loop.
 type RenewerOptions struct {
@@ -223,8 +226,13 @@ func (k *Renewer) applyRenewResult(ctx context.Context, epoch cluster.Epoch, res
 	}
 
 	if result.ExtendGate {
-		if err := k.opts.ExtendInKernel(ctx, k.holder.FirewallGateCloseTime()); err != nil {
+		err := k.opts.ExtendInKernel(ctx, k.holder.FirewallGateCloseTime())
+		if err != nil {
 			k.opts.Log.Error("failed to extend the timeouts of the firewall gate and the VIPs after a lease renewal", "epoch", epoch, "err", err)
+		}
+		if k.holder.RecordGateExtension(errors.Is(err, ErrGateNotExtended), k.opts.Clock.Now()) {
+			k.opts.Log.Error("giving up the lease, because the firewall gate cannot be kept open", "epoch", epoch)
+			result.Changed = true
 		}
 	}
 

@@ -44,6 +44,8 @@ type LeaseHolder struct {
 	votes              voteTally
 	pendingVoterChange *voterChange
 	changeBackoffUntil cluster.Instant // a failed change of the lease voters is not retried before this time
+
+	gateFailure gateFailure
 }
 
 // SetDesiredLease sets the epoch for which to hold the lease, and the voters that grant it. Without
