@@ -85,8 +85,18 @@ func (p *serverProcess) run(ctx context.Context) {
 		if id, ok := p.find(ctx); ok {
 			p.onFound()
 			p.watch(ctx, id)
+		} else if id, ok := p.processWithoutSeenExit(); ok {
+			p.watch(ctx, id)
 		}
 	})
+}
+
+// processWithoutSeenExit returns the last process that find has identified, unless it is known to be gone.
+// Other callers of find can identify a process that stops listening before run has seen it.
+func (p *serverProcess) processWithoutSeenExit() (proc.ID, bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.id, p.alive || p.exiting
 }
 
 // find identifies the process that listens on the socket.

@@ -1,12 +1,16 @@
 package dbhost
 
 import (
+	"context"
 	"log/slog"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/baton-db/baton/internal/platform/proc"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // startKillableProcess starts a process that stands in for the server and is not watched. It also
@@ -65,5 +69,21 @@ func TestKill_FailsIfProcessIsUnknown(t *testing.T) {
 
 	if err := p.Kill(); err == nil || !p.Alive() {
 		t.Errorf("error: %v; alive: %t", err, p.Alive())
+	}
+}
+
+// The start step finds the new server, which crashes before the watcher's next search.
+func TestServerProcess_NoticesExitBeforeWatchBegan(t *testing.T) {
+	p, cmd, _ := startKillableProcess(t)
+	if err := cmd.Process.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	_ = cmd.Wait()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	p.socket, p.onEvent = filepath.Join(testsuite.ShortTempDir(t), "s"), func(proc.State) { cancel() }
+
+	if p.run(ctx); !p.HasExited() {
+		t.Error("the crashed server still counts as running, so it would never be started again")
 	}
 }
