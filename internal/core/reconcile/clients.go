@@ -42,7 +42,9 @@ func WhyNotHealthyReplica(in Input) string {
 	if why := WhyCannotServeReads(in.Self, in.LocalFact, in.Host.Gate, in); why != "" || in.Settings.Service {
 		return why
 	}
-	_, why := observeReplica(in.Self, in.LocalFact, in.Host.Gate, in).Assess(cluster.NoLagLimit)
+	o := observeReplica(in.Self, in.LocalFact, in.Host.Gate, in)
+	o.IsPrimaryChanging = o.IsPrimaryChanging && !in.StoreUnavailable // this node would not see the end of the change
+	_, why := o.Assess(cluster.NoLagLimit)
 	return why
 }
 
