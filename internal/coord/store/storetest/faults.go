@@ -11,8 +11,15 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
+func (r *Harness) etcdClients() (all []*store.Etcd) {
+	for _, b := range r.Backends {
+		all = append(all, b.(*store.Etcd))
+	}
+	return all
+}
+
 func testStatus(t *testing.T, r *Harness) {
-	for i, b := range r.Backends {
+	for i, b := range r.etcdClients() {
 		eventually(t, fmt.Sprintf("status through backend %d", i), func(ctx context.Context) error {
 			s, err := b.Status(ctx)
 			if err != nil {
@@ -31,14 +38,14 @@ func testMoveLeader(t *testing.T, r *Harness) {
 	s := r.newStorePerBackend(t)
 	rev := mustWrite(t)(s[0].SwapRecord(ctx, 0, nil, newClusterRecord(1)))
 	for round := range 3 {
-		st, err := r.Backends[0].Status(ctx)
+		st, err := r.etcdClients()[0].Status(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}
 		to := st.Members[round].Name
 		eventually(t, "move the leadership to "+to, func(ctx context.Context) error {
 			var errs []error // an embedded member can transfer the leadership only while it is the leader
-			for _, b := range r.Backends {
+			for _, b := range r.etcdClients() {
 				call, cancel := context.WithTimeout(ctx, 5*time.Second)
 				err := b.MoveLeader(call, to)
 				cancel()
@@ -51,7 +58,7 @@ func testMoveLeader(t *testing.T, r *Harness) {
 		})
 
 		eventually(t, "all members report the leader "+to, func(ctx context.Context) error {
-			for _, b := range r.Backends {
+			for _, b := range r.etcdClients() {
 				if st, err := b.Status(ctx); err != nil || st.Leader != to {
 					return fmt.Errorf("leader %q, %v", st.Leader, err)
 				}
@@ -115,7 +122,7 @@ func testQuorumLoss(t *testing.T, r *Harness) {
 	call("delete", true, func(ctx context.Context) error { return s.DeleteRequest(ctx, "never-requested") })
 
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-	st, err := r.Backends[0].Status(ctx)
+	st, err := r.etcdClients()[0].Status(ctx)
 	cancel()
 	if err != nil || len(st.Members) != 3 || st.HealthyVoters() != 1 {
 		t.Errorf("unexpected store status without a quorum: %+v, %v", st, err)

@@ -19,7 +19,7 @@ import (
 type Harness struct {
 	// Backends holds one client per etcd member. LoseQuorum does not stop the member behind
 	// Backends[0].
-	Backends []*store.Etcd
+	Backends []store.Backend
 	// LoseQuorum stops a majority of the members, and RestoreQuorum brings them back.
 	LoseQuorum, RestoreQuorum func(t *testing.T)
 	// Compact discards the store's history before a revision.
@@ -29,12 +29,28 @@ type Harness struct {
 // testTimeout is how long a test waits for an expected event. It is not a performance requirement.
 const testTimeout = 30 * time.Second
 
-// Run runs the suite against one store. Each subtest uses its own cluster name.
+// part is one subtest of the suite.
+type part struct {
+	name string
+	run  func(t *testing.T, r *Harness)
+}
+
+// Run runs the suite against one etcd cluster. Each subtest uses its own cluster name.
 func Run(t *testing.T, r *Harness) {
-	for _, part := range []struct {
-		name string
-		run  func(t *testing.T, r *Harness)
-	}{
+	RunWithoutFaults(t, r)
+	for _, part := range []part{
+		{"a watch sends a snapshot with the reason after a compaction", testWatchAfterCompaction},
+		{"status reports the members and the leader", testStatus},
+		{"lease renewals continue after a leadership transfer", testMoveLeader},
+		{"calls time out without a quorum and succeed after recovery", testQuorumLoss},
+	} {
+		t.Run(part.name, func(t *testing.T) { part.run(t, r) })
+	}
+}
+
+// RunWithoutFaults runs the subtests that apply to any store.Backend.
+func RunWithoutFaults(t *testing.T, r *Harness) {
+	for _, part := range []part{
 		{"exactly one concurrent compare-and-swap wins", testOneConcurrentCASWins},
 		{"a lease renewal fails after the cluster record has changed", testLeaseRenewalFailsAfterRecordChange},
 		{"a cluster record update fails after an unobserved lease renewal", testCASFailsAfterUnseenLeaseRenewal},
@@ -48,13 +64,9 @@ func Run(t *testing.T, r *Harness) {
 		{"shared documents are stored and the oldest are pruned", testSharedDocuments},
 		{"a watch reports all changes in order", testWatchOrder},
 		{"a watch from revision 0 starts with a snapshot", testWatchInitialSnapshot},
-		{"a watch sends a snapshot with the reason after a compaction", testWatchAfterCompaction},
 		{"a slow reader gets a current snapshot", testWatchSlowReader},
 		{"a canceled watch closes its channel", testWatchCancel},
 		{"two clusters in one store are isolated", testClusterIsolation},
-		{"status reports the members and the leader", testStatus},
-		{"lease renewals continue after a leadership transfer", testMoveLeader},
-		{"calls time out without a quorum and succeed after recovery", testQuorumLoss},
 	} {
 		t.Run(part.name, func(t *testing.T) { part.run(t, r) })
 	}
