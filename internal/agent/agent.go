@@ -142,7 +142,8 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	}
 	env := &environment{Config: c, platform: *o.Platform, clock: o.Platform.Clock,
 		settings: c.ProtocolSettings(), incarnation: newAgentRunID(), Wall: o.Wall, events: make(chan loopEvent, 1024)}
-	a = &Agent{environment: env, opts: o, liveState: &server.LiveState{}, storeAccess: &storeAccess{observeOnly: c.Mode == cluster.ModeObserve},
+	a = &Agent{environment: env, opts: o, liveState: &server.LiveState{Now: env.clock.Now},
+		storeAccess:   &storeAccess{observeOnly: c.Mode == cluster.ModeObserve},
 		storeLiveness: &storeLiveness{tracker: node.StoreLiveness{PollInterval: c.ProtocolSettings().PollInterval(), CallTimeout: c.ProtocolSettings().StoreTimeout}}}
 	a.statusCache.liveState = a.liveState
 	a.diagnostics = &diagnosticsCollector{environment: env, build: o.Build, recentLog: supportbundle.OpenLog(c)}

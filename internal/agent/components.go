@@ -53,6 +53,7 @@ type notifierComponent struct {
 
 func (c *notifierComponent) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
 	snapshot, _ := c.loop.liveState.Snapshot()
+	snapshot.OutdatedBy = 0 // after a pause within this iteration, the problems have not ended
 	c.notifier.Update(tick.World, tick.Input.LocalFact, tick.Outcome, tick.Input.Now, c.loop.wallClock(), c.loop.lastOutageDuration(),
 		api.AssessCurrentHealth(snapshot))
 }

@@ -83,7 +83,7 @@ func (l *mainLoop) publishStatus(in reconcile.Input, w decide.World) {
 	if l.statusCache == nil {
 		return
 	}
-	observation := &public.HostObservation{At: in.Now, MaxAge: max(2*l.node.Settings.GracePeriod(), 2*time.Second), Node: l.node.Self, Epoch: in.Record.Epoch,
+	observation := &public.HostObservation{At: in.Now, MaxAge: api.MaxSnapshotAge(l.node.Settings), Node: l.node.Self, Epoch: in.Record.Epoch,
 		Service:    l.node.Settings.Service,
 		NotPrimary: reconcile.WhyCannotServeWrites(in), NotReplica: reconcile.WhyNotHealthyReplica(in), Unhealthy: unhealthyReason(in, w)}
 	if lag, known := l.node.LagForReadRouting(l.node.Self, in.LocalFact.Server.Executed, in.Now); known {

@@ -77,6 +77,8 @@ type Snapshot struct {
 	// WorldAt on this node's clock. It is nil if no decision can be evaluated.
 	World   *decide.World
 	WorldAt cluster.Instant
+	// OutdatedBy is the age of the snapshot if that exceeds MaxSnapshotAge, and otherwise 0.
+	OutdatedBy time.Duration
 }
 
 // StoreStatus is the state of the store as seen from this node.
@@ -318,3 +320,6 @@ const ViewerGroup = "baton"
 
 // SudoUserHeader is the header in which a root client names the user who ran sudo.
 const SudoUserHeader = "Baton-For"
+
+// MaxSnapshotAge returns the age at which the results of the agent's main loop are outdated.
+func MaxSnapshotAge(s cluster.Settings) time.Duration { return max(2*s.GracePeriod(), 2*time.Second) }

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/monitor/reasons"
 )
 
@@ -18,7 +20,7 @@ const (
 	Degraded HealthState = "degraded" // The primary accepts writes, but there is a problem.
 	Down     HealthState = "down"     // No node accepts writes.
 	// HealthUnknown means that this node reaches neither a quorum nor a serving primary. It cannot
-	// distinguish an outage of the cluster from its own isolation.
+	// distinguish an outage of the cluster from its own isolation. An outdated status is unknown too.
 	HealthUnknown HealthState = "unknown"
 )
 
@@ -84,6 +86,10 @@ func (h Health) NumProblems() (n int) {
 // AssessHealth returns the health and the problems that the CLI, the web UI, the fleet view, the
 // metrics and the notifications show. It also accepts the status of an older agent.
 func AssessHealth(st Status) Health {
+	if st.OutdatedBy > 0 {
+		return Health{State: HealthUnknown, Summary: fmt.Sprintf("unknown whether clients can %s: the agent on %s has not updated its status for %s",
+			st.Terminology().SelectMessage("write", "connect"), st.Node, st.OutdatedBy.Duration().Round(time.Second))}
+	}
 	h := Health{State: Healthy}
 	outage, isDown := st.findOutage()
 	serving, _ := st.findNode(st.servingNode())
@@ -218,7 +224,8 @@ func (st Status) servingNode() cluster.NodeName {
 		return st.observedServingNode()
 	}
 	n, _ := st.findNode(st.Primary)
-	isHandingOver := st.Phase == cluster.PhaseHandoff && n.RuntimeRole == RolePrimary && n.Server == cluster.ServerUp && !n.ReadOnly
+	isHandingOver := st.Phase == cluster.PhaseHandoff && n.RuntimeRole == RolePrimary && n.Server == cluster.ServerUp && !n.ReadOnly &&
+		n.Gate != string(reconcile.GateClientsPaused) && n.Gate != string(reconcile.GateClosed)
 	// Check the lease too. A primary stops serving when its lease expires, and at that time its
 	// last report still counts as current.
 	if (st.IsServing(n) || isHandingOver) && (!st.Lease.Overdue || n.Mode == cluster.ModeObserve) {

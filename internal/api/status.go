@@ -29,6 +29,8 @@ type Status struct {
 	Unit    string           `json:"unit,omitempty"` // The agent's systemd unit, which follows from the path of its configuration file.
 	Mode    cluster.Mode     `json:"mode"`
 	At      string           `json:"at"` // The creation time of the document, in RFC 3339 format.
+	// OutdatedBy is the age of the document. It is set only if the agent has stopped updating it.
+	OutdatedBy timeline.Millis `json:"outdated_by_ms,omitempty"`
 
 	// Health is the overall state of the cluster and its problems. Older agents do not report it.
 	Health Health `json:"health,omitzero"`
@@ -237,7 +239,7 @@ func NewStatus(s Snapshot) Status {
 	st := Status{
 		Schema: StatusSchema, Cluster: s.Settings.Cluster, Service: s.Settings.Service,
 		Node: s.Node, Agent: s.Agent, Build: s.Build, Unit: s.Unit, Mode: s.Mode,
-		At: s.Wall.UTC().Format(time.RFC3339), HasRecord: s.Rev != 0,
+		At: s.Wall.UTC().Format(time.RFC3339), OutdatedBy: timeline.Millis(s.OutdatedBy), HasRecord: s.Rev != 0,
 		Epoch: r.Epoch, Phase: r.Phase, Primary: r.Primary, Candidate: r.Candidate, Previous: r.Previous,
 		Since: r.Since, EpochSince: r.EpochStartTime(), Reason: r.Reason, Detail: r.Detail, Paused: r.Paused, Maintenance: r.Maintenance,
 		Rejoin: rejoinStatus(s), Rejoined: r.Rejoined, HeldNodes: r.HeldNodes,

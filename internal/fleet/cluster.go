@@ -69,7 +69,7 @@ type agentResponse struct {
 // IsCurrentStatus reports whether a status comes from an agent that has contact with the cluster's
 // store. A superseded agent has at most the store from before `baton recover`.
 func IsCurrentStatus(st api.Status) bool {
-	return !st.Store.Unreachable && st.Reason != cluster.Superseded
+	return !st.Store.Unreachable && st.OutdatedBy == 0 && st.Reason != cluster.Superseded
 }
 
 func (a agentResponse) isCurrent() bool { return a.err == nil && IsCurrentStatus(a.status) }

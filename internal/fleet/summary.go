@@ -193,6 +193,8 @@ func (o Observation) listAttention(problems []api.Problem) (all []Problem) {
 	switch {
 	case o.Err != nil:
 		return []Problem{{Health: HealthUnknown, Detail: problems[0].Detail, Message: problems[0].Message}}
+	case st.OutdatedBy > 0:
+		return []Problem{{Health: HealthUnknown, Node: st.Node, Detail: st.Health.Summary}}
 	case st.Reason == cluster.Superseded:
 		return []Problem{{Health: HealthUnknown, Node: st.Node, Reason: cluster.Superseded,
 			Detail: "the cluster was recovered without this node, and no agent of the recovered cluster responds"}}

@@ -20,6 +20,9 @@ const (
 // LiveState holds the newest snapshot, the latest events and the state of requests. The agent calls
 // Publish after every change; the other methods are for readers. The zero value is ready to use.
 type LiveState struct {
+	// Now reads the clock of Snapshot.WorldAt. If it is nil, snapshots do not become outdated.
+	Now func() cluster.Instant
+
 	mu           sync.Mutex
 	hasSnapshot  bool
 	current      api.Snapshot
@@ -75,7 +78,13 @@ func (l *LiveState) appendEvents(at time.Time, events []api.Event) {
 func (l *LiveState) Snapshot() (api.Snapshot, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.current, l.hasSnapshot
+	s := l.current
+	if l.hasSnapshot && l.Now != nil {
+		if age := l.Now().Sub(s.WorldAt); age > api.MaxSnapshotAge(s.Settings) {
+			s.OutdatedBy = age
+		}
+	}
+	return s, l.hasSnapshot
 }
 
 // LoadSeries returns time series of the cluster's load in the last hour.
