@@ -40,6 +40,7 @@ func Run(t *testing.T, r *Harness) {
 	RunWithoutFaults(t, r)
 	for _, part := range []part{
 		{"a watch sends a snapshot with the reason after a compaction", testWatchAfterCompaction},
+		{"a slow reader gets a current snapshot", testWatchSlowReader},
 		{"status reports the members and the leader", testStatus},
 		{"lease renewals continue after a leadership transfer", testMoveLeader},
 		{"calls time out without a quorum and succeed after recovery", testQuorumLoss},
@@ -64,7 +65,6 @@ func RunWithoutFaults(t *testing.T, r *Harness) {
 		{"shared documents are stored and the oldest are pruned", testSharedDocuments},
 		{"a watch reports all changes in order", testWatchOrder},
 		{"a watch from revision 0 starts with a snapshot", testWatchInitialSnapshot},
-		{"a slow reader gets a current snapshot", testWatchSlowReader},
 		{"a canceled watch closes its channel", testWatchCancel},
 		{"two clusters in one store are isolated", testClusterIsolation},
 	} {
