@@ -245,3 +245,31 @@ func (s *typedSource) load(folder string) (all []*ast.File) {
 func (s *typedSource) typeName(e ast.Expr) string {
 	return strings.TrimPrefix(types.TypeString(s.info.TypeOf(e), (*types.Package).Name), "*")
 }
+
+// usersOfHostClock lists the parts of the agent that use this machine directly, and not agent.Platform.
+var usersOfHostClock = []string{"platform_local.go", "clientconn", "hostedwitness", "hostgate/fallback.go", "netcheck/logins.go",
+	"netcheck/track.go", "nodewatch/service_prober.go", "readervip", "servicecheck", "storereconnect"}
+
+func TestAgent_ReadsClockOfItsPlatform(t *testing.T) {
+	s := newTypedSource(t)
+	allowed := 0
+	for _, file := range s.load("internal/agent") {
+		name := strings.TrimPrefix(s.fset.File(file.Pos()).Name(), "../internal/agent/")
+		for n := range ast.Preorder(file) {
+			e, ok := n.(*ast.SelectorExpr)
+			if !ok || types.ExprString(e) != "clock.Now" {
+				continue
+			}
+			switch _, isVariable := s.info.Uses[e.X.(*ast.Ident)].(*types.Var); {
+			case isVariable:
+			case isBelow(name, usersOfHostClock):
+				allowed++
+			default:
+				t.Errorf("%s reads this machine's clock: give the component a clock.Clock", s.fset.Position(n.Pos()))
+			}
+		}
+	}
+	if allowed == 0 {
+		t.Error("found no use of clock.Now")
+	}
+}
