@@ -85,6 +85,7 @@ var importRules = map[string][]string{
 	"packaging":     {"config", "cli", "test/lab/labcli"},
 
 	"test":                 slices.Concat(lowerLayers, []string{"agent/executor", "api", "ops", "docs/examples"}),
+	"test/wholeagent":      slices.Concat(lowerLayers, []string{"agent", "api", "test/sim"}),
 	"test/client":          {"client", "test/lab"},
 	"test/lab/chaos/check": nil, // its conclusions must not depend on the code that it checks
 	"test/lab/labcli":      {"core", "config", "cli", "test/lab", "test/scenario"},
@@ -94,7 +95,7 @@ var importRules = map[string][]string{
 // program that only calls the API does not depend on the server.
 var (
 	serverPackages  = []string{"api/server", "api/public", "web"}
-	serverImporters = slices.Concat(serverPackages, []string{"api/apitest", "agent", "cmd/baton"})
+	serverImporters = slices.Concat(serverPackages, []string{"api/apitest", "agent", "cmd/baton", "test/wholeagent"})
 )
 
 // isBelow reports whether a package is in one of the folders.

@@ -16,6 +16,7 @@ type Model struct{ w *world }
 func NewModel(seed uint64, flavor string, s cluster.Settings) Model {
 	w := newWorld(Options{Seed: seed, Flavor: flavor, Trace: true})
 	w.settings, w.scripted, w.overrides.noRandomDelays = s, true, true
+	w.settings.Drift = 0.0002 // as in ordinary hardware, so that reported times can be compared
 	w.params.maxApplyTime, w.params.maxLinkDelay = 5*ms, ms
 	w.net, w.store = newNetwork(w, len(s.Nodes)+1), &store{w: w}
 	for i, n := range s.Nodes {

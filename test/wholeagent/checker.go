@@ -1,0 +1,173 @@
+package wholeagent
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/monitor/reasons"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+const (
+	// maxReportAge is how long a report may remain after it has stopped being true: twice timing.hang, and
+	// the time to publish it.
+	maxReportAge = 9 * time.Second
+	// failoverLimit is how long a failover of a ready cluster may take.
+	failoverLimit = 10 * time.Second
+	// outageTolerance covers the clients' write interval at both ends of an outage, and clock drift.
+	outageTolerance = 250 * time.Millisecond
+)
+
+// checkReports compares the HTTP checks of all agents, and the status of one, with the model.
+func (c *testCluster) checkReports() {
+	t := &c.truth
+	var primaries []cluster.NodeName
+	for _, h := range c.hosts {
+		isPrimary := h.agent.passesCheck("/primary")
+		if c.checkClaim(claim{h, h, "passes /primary"}, isPrimary, t.writableAt); isPrimary {
+			primaries = append(primaries, h.name)
+		}
+		// Replicas keep their readers while the primary changes.
+		isSteady := read(c.world, func() bool { return c.store.record.Phase == cluster.PhaseSteady })
+		c.checkClaim(claim{h, h, "passes /replica"}, isSteady && h.agent.passesCheck("/replica"), t.replicatingAt)
+	}
+	if len(primaries) > 1 {
+		c.reportViolation("/primary returns 200 on %v", primaries)
+	}
+
+	reporter := c.hosts[int(c.now()/checkInterval)%len(c.hosts)]
+	status, _ := c.status(reporter) // an error claims nothing
+	if status.OutdatedBy > 0 && !slices.ContainsFunc(c.round.Faults, Fault.disturbsLeaseTimers) {
+		c.reportViolation("the main loop of %s has waited for %s", reporter.name, status.OutdatedBy.Duration())
+	}
+	health := status.Health
+	c.counts["status checks"]++
+	for _, h := range c.hosts {
+		isPrimary := health.WritablePrimary == h.name
+		c.checkClaim(claim{reporter, h, "accepts writes"}, isPrimary, t.ackedAt)
+		c.checkClaim(claim{reporter, h, "is a healthy replica"}, health.State == api.Healthy && h.isData && !isPrimary, t.replicatingAt)
+	}
+}
+
+// claim is what one agent reports about a server.
+type claim struct {
+	by, about *host
+	what      string
+}
+
+// checkClaim reports a claim that has been made, and has been false, for more than maxReportAge.
+func (c *testCluster) checkClaim(cl claim, isMade bool, trueAt map[*host]time.Duration) {
+	if !isMade {
+		delete(c.claimedSince, cl)
+		return
+	}
+	c.claimedSince[cl] = cmp.Or(c.claimedSince[cl], c.now())
+	falseSince := max(c.claimedSince[cl], read(c.world, func() time.Duration { return trueAt[cl.about] }))
+	if age := c.now() - falseSince; age > maxReportAge {
+		c.reportViolation("%s reports that %s %s, but that has been false for %s", cl.by.name, cl.about.name, cl.what, age)
+	}
+}
+
+// lingeringProblems are shown for a time after their cause has ended. A run does not wait for them.
+var lingeringProblems = []cluster.Reason{cluster.LeaseRenewalLate}
+
+// checkRecovered returns an error unless the cluster works and all agents say so.
+func (c *testCluster) checkRecovered() error {
+	primary := c.primary()
+	if primary == nil || !c.canClientsWrite() {
+		return errors.New("clients cannot write")
+	}
+	for _, h := range c.hosts {
+		switch {
+		case h == primary && !h.agent.passesCheck("/primary"):
+			return fmt.Errorf("/primary fails on %s", h.name)
+		case h == primary || !h.isData:
+		case !read(c.world, h.State).IsReplicating:
+			return fmt.Errorf("%s does not replicate", h.name)
+		case !h.agent.passesCheck("/replica"):
+			return fmt.Errorf("/replica fails on %s", h.name)
+		}
+	}
+	for _, h := range c.hosts {
+		status, err := c.status(h)
+		if err != nil {
+			return err
+		}
+		status.Requests = slices.DeleteFunc(status.Requests, func(q cluster.Request) bool { return q.Refused != "" })
+		if status.Health.WritablePrimary != primary.name || status.Phase != cluster.PhaseSteady || len(status.Requests) > 0 {
+			return fmt.Errorf("%s reports the phase %s, %d requests, and: %s", h.name, status.Phase, len(status.Requests), status.Health.Summary)
+		}
+		for _, p := range status.Health.Problems {
+			if p.Severity != reasons.Notice && !slices.Contains(lingeringProblems, p.Reason) {
+				return fmt.Errorf("%s reports %s: %s", h.name, p.Reason, p.Detail)
+			}
+		}
+	}
+	return nil
+}
+
+func (c *testCluster) canClientsWrite() bool {
+	return read(c.world, func() bool { return c.model.Now()-c.truth.lastAckAt < checkInterval })
+}
+
+// checkReadiness checks that a cluster that was reported as ready survives one fault, while the fault lasts.
+func (c *testCluster) checkReadiness(before api.Status) {
+	r := c.round
+	if !r.isSingleHostFault() || before.Readiness == nil || before.Readiness.State != cluster.FailoverReady {
+		return
+	}
+	c.watch(max(failoverLimit-r.Lasts, 0), nil)
+	if c.counts["readiness checks"]++; !c.canClientsWrite() {
+		c.reportViolation("the cluster was reported as ready, but clients cannot write %s after one fault", failoverLimit)
+	}
+}
+
+// checkHistory checks the loss verdict and the outage time of a round that began in the given epoch.
+func (c *testCluster) checkHistory(epoch cluster.Epoch, began time.Duration) {
+	primary := c.primary()
+	history, err := primary.agent.client().History(c.t.Context())
+	c.must(err)
+	history = slices.DeleteFunc(history, func(s timeline.Switch) bool { return s.Epoch <= epoch })
+	c.counts["primary changes"] += len(history)
+
+	lost := read(c.world, func() int { return primary.CountLostWrites(began, c.model.Now()) })
+	if lost > 0 {
+		c.counts["rounds with lost writes"]++
+		if c.plan.Durability == cluster.Lossless || !slices.ContainsFunc(history, admitsLoss) {
+			c.reportViolation("%s lacks %d acknowledged writes, although the mode or the loss verdict excludes that", primary.name, lost)
+		}
+	}
+	outages := read(c.world, func() []outage {
+		return slices.DeleteFunc(slices.Clone(c.truth.outages), func(o outage) bool { return o.to <= began })
+	})
+	if len(history) == 1 && len(outages) == 1 {
+		c.checkOutage(history[0], outages[0])
+	}
+}
+
+func admitsLoss(s timeline.Switch) bool {
+	return !strings.HasPrefix(s.DescribeDataLoss(), "none")
+}
+
+func (c *testCluster) checkOutage(s timeline.Switch, o outage) {
+	c.counts["outage checks"]++
+	actual, least, most := o.to-o.from, cmp.Or(s.TookMin, &s.Took).Duration(), s.Took.Duration()
+	tolerance := outageTolerance + most/10 // the history gives a range only above 10 %
+	if actual >= least-tolerance && (actual <= most+tolerance || s.TookAtLeast) {
+		return
+	}
+	c.counts["wrong outage times"]++
+	if !c.plan.IsStrict && !c.round.isSingleHostFault() {
+		return
+	}
+	for _, sp := range s.Spans {
+		c.tracef(sp.Node, "HISTORY %s at %s for %s: %s %s", sp.Step, sp.Start.Duration(), sp.Took.Duration(), sp.Outcome, sp.Detail)
+	}
+	c.reportViolation("the history reports the outage %q, but clients could not write for %s, from %s", s.DescribeOutage(), actual, o.from)
+}

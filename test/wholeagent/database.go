@@ -1,0 +1,184 @@
+package wholeagent
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/drain"
+	"github.com/baton-db/baton/internal/db"
+)
+
+// database implements db.Server. The server has no user tables, sessions, scheduled events or log files.
+type database struct {
+	db.Server // nil, so that a call of another method panics
+	p         *process
+}
+
+// query runs a statement that has no effect and returns no rows.
+func (p *process) query(ctx context.Context) error {
+	return p.run(ctx, statementCalls, func(ctx context.Context) error {
+		_, err := p.model.Database.Session(ctx)
+		return err
+	})
+}
+
+func (d database) Observe(ctx context.Context) (db.Observation, error) {
+	return call(ctx, d.p, statusCalls, func(ctx context.Context) (db.Observation, error) {
+		o, err := d.p.model.Observe(ctx)
+		if err != nil {
+			return db.Observation{}, err
+		}
+		o.Server.State, o.History.DataDir = cluster.ServerUp, d.p.h.dataDir()
+		if source := d.p.w.hostByName(o.Server.Replica.Source); source != nil {
+			o.Server.Replica.Host, o.Server.Replica.User = source.address.String(), d.p.config.Server.Replication.User
+		}
+		return o, nil
+	})
+}
+
+func (h *host) dataDir() string { return fmt.Sprint(h.dir, "/mysql", h.State().DataDirID) }
+
+func (d database) WriteProbe(ctx context.Context) db.ProbeResult {
+	began := time.Now()
+	var hasWritten atomic.Bool
+	err := d.p.run(ctx, writeCalls, func(ctx context.Context) error {
+		if d.p.h.isListening() && !d.p.h.State().IsWritable {
+			return db.ErrReadOnly
+		}
+		hasWritten.Store(true)
+		return d.p.model.Write(ctx)
+	})
+	verdict := probeVerdict(err)
+	if s := read(d.p.w, d.p.h.State); verdict == db.VerdictTimeout && hasWritten.Load() && s.IsWritable && s.WaitingCommits > 0 {
+		verdict = db.VerdictAckWait
+	}
+	return db.ProbeResult{Verdict: verdict, Duration: time.Since(began)}
+}
+
+func (d database) ReadProbe(ctx context.Context) db.ProbeResult {
+	return db.ProbeResult{Verdict: probeVerdict(d.p.query(ctx))}
+}
+
+func probeVerdict(err error) db.ProbeOutcome {
+	switch {
+	case err == nil:
+		return db.VerdictOK
+	case errors.Is(err, db.ErrReadOnly):
+		return db.VerdictReadOnly
+	case errors.Is(err, errLoginRefused):
+		return db.VerdictDenied
+	case errors.Is(err, context.DeadlineExceeded):
+		return db.VerdictTimeout
+	}
+	return db.VerdictConnectionLost
+}
+
+func (d database) Session(ctx context.Context) (db.Session, error) {
+	s, err := call(ctx, d.p, statementCalls, d.p.model.Database.Session)
+	if err != nil {
+		return nil, err
+	}
+	return session{s, d.p}, nil
+}
+
+func (d database) StopWaitingForAcks(ctx context.Context) error {
+	return d.p.change(ctx, statementCalls, d.p.model.Database.StopWaitingForAcks)
+}
+
+func (d database) WriteEpochMarker(ctx context.Context, e cluster.Epoch, n cluster.NodeName) error {
+	return d.p.change(ctx, writeCalls, func(ctx context.Context) error { return d.p.model.Database.WriteEpochMarker(ctx, e, n) })
+}
+
+func (d database) EnsureSchema(ctx context.Context) error { return d.p.query(ctx) }
+
+func (d database) CheckCanStopWaitingForAcks(ctx context.Context) error { return d.p.query(ctx) }
+
+func (d database) FlushHostCache(ctx context.Context) error { return d.p.query(ctx) }
+
+func (d database) CheckSourceLogin(ctx context.Context, _ db.Source) error { return d.p.query(ctx) }
+
+func (d database) ErrorLog(ctx context.Context) (none string, _ error) { return none, d.p.query(ctx) }
+
+func (d database) InspectIsolation(ctx context.Context) (none cluster.Isolation, _ error) {
+	return none, d.p.query(ctx)
+}
+
+func (d database) HasUserRows(ctx context.Context) (none bool, _ error) { return none, d.p.query(ctx) }
+
+func (d database) IsEmpty(ctx context.Context, _ ...string) (none bool, _ error) {
+	return none, d.p.query(ctx)
+}
+
+func (d database) AdditionalPorts(ctx context.Context) (none []uint16, _ error) {
+	return none, d.p.query(ctx)
+}
+
+func (d database) LoadCounters(ctx context.Context) (none db.LoadCounters, _ error) {
+	return none, d.p.query(ctx)
+}
+
+func (d database) ListReplicas(ctx context.Context) (none db.ConnectedReplicas, _ error) {
+	return none, d.p.query(ctx)
+}
+
+func (d database) ListBinlogStreams(ctx context.Context) (none []db.BinlogStream, _ error) {
+	return none, d.p.query(ctx)
+}
+
+func (d database) CheckAccounts(ctx context.Context) (none []db.PrivilegeProblem, _ error) {
+	return none, d.p.query(ctx)
+}
+
+func (d database) SaveScheduledEventStates(ctx context.Context) (none bool, _ error) {
+	return none, d.p.query(ctx)
+}
+
+func (d database) ApplierWork(ctx context.Context) (none db.UncommittedApplierWork, _ error) {
+	return none, d.p.query(ctx)
+}
+
+func (d database) Activity(ctx context.Context) (none db.ServerActivity, _ error) {
+	return none, d.p.query(ctx)
+}
+
+func (d database) SessionStates(ctx context.Context) (none []drain.Session, _ error) {
+	return none, d.p.query(ctx)
+}
+
+func (d database) ListBlockingSessions(ctx context.Context, _ bool) (none db.BlockingSessions, _ error) {
+	return none, d.p.query(ctx)
+}
+
+func (d database) FindLockHolders(ctx context.Context, _ time.Duration) (none db.LockHolders, _ error) {
+	return none, d.p.query(ctx)
+}
+
+func (d database) Certificates(ctx context.Context) (none []*x509.Certificate, _ error) {
+	return none, d.p.query(ctx)
+}
+
+func (d database) TLSFiles(ctx context.Context) (none cluster.ChannelTLS, _ error) {
+	return none, d.p.query(ctx)
+}
+
+func (d database) SetCommitDelay(ctx context.Context, _ time.Duration) error { return d.p.query(ctx) }
+
+func (database) RestoreSettings(context.Context) error { return nil }
+func (database) Close() error                          { return nil }
+
+func (database) Identify(context.Context) (db.Identity, error)                { return db.Identity{}, errNotModelled }
+func (database) BinaryLogs(context.Context) ([]string, error)                 { return nil, errNotModelled }
+func (database) WithSnapshot(context.Context, func(db.QueryFunc) error) error { return errNotModelled }
+
+func (database) ReadFileLayout(context.Context) (map[string]string, error) {
+	return nil, errNotModelled
+}
+func (database) FindCopyObstacles(context.Context) ([]string, error) { return nil, errNotModelled }
+func (database) ListUserObjects(context.Context, ...string) ([]string, error) {
+	return nil, errNotModelled
+}

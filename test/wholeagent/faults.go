@@ -1,0 +1,108 @@
+package wholeagent
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/test/sim"
+)
+
+// FaultKind is a kind of fault or of action by an operator.
+type FaultKind string
+
+// The kinds of faults.
+const (
+	KillServer     FaultKind = "kill the server"
+	ShutDownServer FaultKind = "shut down the server"
+	FreezeServer   FaultKind = "freeze the server"
+	RefuseLogin    FaultKind = "refuse the agent's login"
+	SetReadOnly    FaultKind = "set read_only"
+	StopReceiver   FaultKind = "stop the receiver"
+	KillAgent      FaultKind = "kill the agent"
+	RestartAgent   FaultKind = "kill and restart the agent"
+	StopAgent      FaultKind = "stop the agent"
+	PowerOff       FaultKind = "power off"
+	Isolate        FaultKind = "isolate"
+	CutLink        FaultKind = "cut the link to the next host"
+	Switchover     FaultKind = "request a switchover"
+	DisturbCalls   FaultKind = "disturb calls"
+)
+
+// faultKinds lists a kind twice to make it more frequent.
+var faultKinds = []FaultKind{KillServer, KillServer, ShutDownServer, FreezeServer, RefuseLogin, RefuseLogin, SetReadOnly, StopReceiver,
+	KillAgent, RestartAgent, StopAgent, PowerOff, Isolate, CutLink, Switchover, Switchover}
+
+var errLoginRefused = &db.AccountRefusedError{User: "baton", Err: errors.New("access denied")}
+
+// inject starts a fault. It returns the functions that end it, which need the world's lock.
+func (c *testCluster) inject(f Fault, h *host) (ends []func()) {
+	c.tracef(h.name, "FAULT %s", f.describe())
+	switch f.Kind {
+	case KillAgent:
+		c.killAgent(h)
+	case RestartAgent:
+		c.killAgent(h)
+		c.startAgent(h)
+	case StopAgent:
+		h.agent.stop()
+	case PowerOff:
+		c.killAgent(h)
+		c.do(h.PowerOff)
+	case Switchover:
+		if client := h.agent.client(); client != nil {
+			c.agents.Go(func() {
+				_, err := client.SubmitRequest(c.t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})
+				c.tracef(h.name, "switchover requested, error: %v", err)
+			})
+		}
+	default:
+		c.do(func() { ends = c.injectInModel(f, h) })
+	}
+	return ends
+}
+
+func (w *world) injectInModel(f Fault, h *host) (ends []func()) {
+	next := func(by int) sim.ModelHost { return w.hosts[(slices.Index(w.hosts, h)+by)%len(w.hosts)].ModelHost }
+	switch f.Kind {
+	case Isolate:
+		h.isIsolated = true
+		return append(ends, h.CutLinkTo(next(1)), h.CutLinkTo(next(2)), func() { h.isIsolated = false })
+	case CutLink:
+		return append(ends, h.CutLinkTo(next(1)))
+	case KillServer:
+		h.KillServer()
+	case ShutDownServer:
+		h.ShutDownServer(2 * time.Second)
+	case FreezeServer:
+		return append(ends, h.FreezeServer())
+	case SetReadOnly:
+		h.SetReadOnly()
+	case StopReceiver:
+		h.StopReceiver()
+	case RefuseLogin:
+		return append(ends, h.addCallFault(callFault{group: sqlCalls, effect: fail, percent: 100, err: errLoginRefused}))
+	case DisturbCalls:
+		err := errInjected
+		if f.Calls.includes(statementCalls) {
+			err = fmt.Errorf("%w: %w", db.ErrSessionBroken, err)
+		}
+		return append(ends, h.addCallFault(callFault{group: f.Calls, effect: f.Effect, percent: f.Percent, err: err}))
+	}
+	return ends
+}
+
+// needsServer reports whether the fault cannot happen on a witness.
+func (f Fault) needsServer() bool {
+	if f.Kind == DisturbCalls {
+		return !slices.Contains([]callGroup{probeCalls, storeCalls, peerCalls, diskCalls}, f.Calls)
+	}
+	return slices.Contains([]FaultKind{KillServer, ShutDownServer, FreezeServer, RefuseLogin, SetReadOnly, StopReceiver}, f.Kind)
+}
+
+// disturbsLeaseTimers reports whether the fault affects the calls that pass the lease to the kernel.
+func (f Fault) disturbsLeaseTimers() bool { return f.Calls == gateCalls || f.Calls == vipCalls }

@@ -1,0 +1,88 @@
+package wholeagent
+
+import (
+	"context"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/db"
+)
+
+// session implements db.Session. The model's session answers directly where it has no state to read.
+type session struct {
+	db.Session
+	p *process
+}
+
+func (s session) ReplicateFrom(ctx context.Context, source db.Source) error {
+	return s.p.change(ctx, statementCalls, func(ctx context.Context) error { return s.Session.ReplicateFrom(ctx, source) })
+}
+
+func (s session) DetachFromSource(ctx context.Context) error {
+	return s.p.change(ctx, statementCalls, s.Session.DetachFromSource)
+}
+
+func (s session) StartApplier(ctx context.Context) error {
+	return s.p.change(ctx, statementCalls, s.Session.StartApplier)
+}
+
+func (s session) SetReplicaSemiSync(ctx context.Context, on bool) error {
+	return s.p.change(ctx, statementCalls, func(ctx context.Context) error { return s.Session.SetReplicaSemiSync(ctx, on) })
+}
+
+func (s session) ResendAck(ctx context.Context) error {
+	return s.p.change(ctx, statementCalls, s.Session.ResendAck)
+}
+
+func (s session) SetReadOnly(ctx context.Context, on bool, lockWait time.Duration) error {
+	return s.p.change(ctx, statementCalls, func(ctx context.Context) error { return s.Session.SetReadOnly(ctx, on, lockWait) })
+}
+
+func (s session) SetSourceSemiSync(ctx context.Context, on bool, acks int) error {
+	return s.p.change(ctx, statementCalls, func(ctx context.Context) error { return s.Session.SetSourceSemiSync(ctx, on, acks) })
+}
+
+func (s session) RotateLargeBinlog(ctx context.Context) error {
+	return s.p.change(ctx, statementCalls, s.Session.RotateLargeBinlog)
+}
+
+func (s session) ListAckWaiters(ctx context.Context) (none []db.AckWaiter, _ error) {
+	return none, s.p.query(ctx)
+}
+
+func (s session) StopReceiver(ctx context.Context) (db.ReplicaPosition, error) {
+	return call(ctx, s.p, statementCalls, s.Session.StopReceiver)
+}
+
+func (s session) KillAckWaiters(ctx context.Context) (int, error) {
+	return call(ctx, s.p, statementCalls, s.Session.KillAckWaiters)
+}
+
+func (s session) SkipSequenceNumbers(ctx context.Context, e cluster.Epoch, n cluster.NodeName) (string, error) {
+	return call(ctx, s.p, statementCalls, func(ctx context.Context) (string, error) { return s.Session.SkipSequenceNumbers(ctx, e, n) })
+}
+
+// WaitApplied calls progress in the caller's goroutine, because the agent's code must not run in the model.
+func (s session) WaitApplied(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error {
+	applied, done := make(chan gtid.Set, 1), make(chan error, 1)
+	report := func(position gtid.Set) {
+		select {
+		case applied <- position:
+		default:
+		}
+	}
+	go func() {
+		done <- s.p.run(ctx, statementCalls, func(ctx context.Context) error { return s.Session.WaitApplied(ctx, want, report) })
+	}()
+	for {
+		select {
+		case position := <-applied:
+			if progress != nil {
+				progress(position)
+			}
+		case err := <-done:
+			return err
+		}
+	}
+}
