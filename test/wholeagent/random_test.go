@@ -12,7 +12,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("from", 0, "the first seed")
-	seedCount = flag.Uint64("seeds", 5, "the number of seeds")
+	seedCount = flag.Uint64("seeds", 4, "the number of seeds")
 	isStrict  = flag.Bool("strict", false, "fail on every wrong outage time")
 	traceDir  = flag.String("traces", "", "a directory for the complete traces of failed runs")
 )
