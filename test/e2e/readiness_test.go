@@ -104,8 +104,12 @@ func TestFailoverReadiness_IsSameInCLIAPIAndWebUI(t *testing.T) {
 				}
 				return nil
 			}))
-			must(t, l.Servers.Exec(ctx, n, "STOP SLAVE IO_THREAD"))
 		}
+		// The write probe can put either replica ahead, so one more transaction decides the election.
+		must(t, l.Servers.Exec(ctx, second, "STOP SLAVE IO_THREAD"))
+		must(t, l.Servers.Exec(ctx, primary, "CREATE DATABASE ahead"))
+		must(t, lab.WaitUntil(ctx, first+" has applied the transaction", func(ctx context.Context) error { return l.Servers.Exec(ctx, first, "SHOW TABLES IN ahead") }))
+		must(t, l.Servers.Exec(ctx, first, "STOP SLAVE IO_THREAD"))
 		expectedReadiness{state: cluster.FailoverNotPossible, lossy: true, reason: cluster.AckSetEmpty}.await(t, l, all...)
 		mustInjectFault(t, l, "power", primary)
 		retryBatonUntilSuccess(t, l, first, "resume")
