@@ -196,7 +196,7 @@ test_newer_mariadb() {
 
 # test_mysql SERIES
 test_mysql() {
-	local tests='TestMainScenarios_PassOnMySQL|TestReclone_ProvisionsEmptyMySQLNode'
+	local tests='TestMainScenarios_PassOnMySQL|TestSwitchoverUnderLoad_InterruptsNoConnectOrLoginOnMySQL|TestReclone_ProvisionsEmptyMySQLNode'
 	export BATON_MYSQLD=$PWD/.cache/mysql-$1/bin/mysqld
 	[[ -x $BATON_MYSQLD ]] || return
 	case $1 in

@@ -218,20 +218,30 @@ func TestFailover_WhenPrimaryLosesClientNetwork(t *testing.T) {
 
 func useSharedMySQLLab(t *testing.T) *lab.Lab { return useSharedLab(t, flavor.MySQL) }
 
-// TestMainScenarios_PassOnMySQL runs the most important tests on MySQL.
-func TestMainScenarios_PassOnMySQL(t *testing.T) {
+// selectMySQLForSharedLab makes the shared lab use the mysqld in mysqldVar until the test ends.
+func selectMySQLForSharedLab(t *testing.T) {
+	t.Helper()
 	if server := os.Getenv(mysqldVar); server != "" {
 		t.Setenv(serverbin.MySQLEnvVar, server)
 		stopSharedLab(t) // the shared lab may use a different mysqld
 	}
-	defer stopSharedLab(t) // the remaining parallel tests use their own labs
+	t.Cleanup(func() { stopSharedLab(t) }) // the remaining parallel tests use their own labs
 	skipUnlessLabAvailable(t, flavor.MySQL)
+}
+
+// TestMainScenarios_PassOnMySQL runs the most important tests on MySQL.
+func TestMainScenarios_PassOnMySQL(t *testing.T) {
+	selectMySQLForSharedLab(t)
 	faults := []string{"crash", "power", "freeze", "agent-kill", "partition"}
 	if isExtendedRun() {
 		faults = allPrimaryFaults()
 	}
 	t.Run("primary faults", func(t *testing.T) { testPrimaryFaults(t, faults, useSharedMySQLLab) })
-	t.Run("switchover under load", func(t *testing.T) { testSwitchoverUnderLoad(t, useSharedMySQLLab) })
+}
+
+func TestSwitchoverUnderLoad_InterruptsNoConnectOrLoginOnMySQL(t *testing.T) {
+	selectMySQLForSharedLab(t)
+	testSwitchoverUnderLoad(t, useSharedMySQLLab)
 }
 
 // TestOtherScenarios_PassOnMySQL runs further tests on MySQL that otherwise run on MariaDB.

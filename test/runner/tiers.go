@@ -179,6 +179,8 @@ var (
 		// These occupy all CPUs.
 		"TestLoad_SaturatedHostCausesNoFailover", "TestBusyPrimary_CausesNoFailover", "TestFleetOperations_LoseNoWrites",
 		"TestOtherScenarios_PassOnMySQL", "TestEndpoints_AllRouteToPrimary",
+		// Baton rolls a switchover back if the candidate lacks the CPU time to keep up with these clients.
+		"TestSwitchoverUnderLoad_.*",
 		// These fail if the machine stalls for a fraction of a second.
 		"TestLinkFlap_.*", "TestAgentRestart_WithShortLeaseCausesNoFailover", "TestLabBench_ComparesServiceFailoverWithKeepalived",
 	}
@@ -188,7 +190,7 @@ var (
 		systemdPackage, "TestWebUI_.*", ".*RealBrowser.*", ".*@frr-new",
 		"TestLoad_(BusyServer|FailoverWaits|Reclone|Switchover).*", "TestLabBench_.*", "TestQuickVerify_.*", "TestEndpoints_.*", "TestThreeSites_.*",
 		"TestFailover_WorksWithSevenServers", "TestErrantTransactions_OnReplicasAreResolved", "TestService_(FailsOver|FailoverFollows|Operations).*",
-		"TestDemo_(FailsOver|OrdinaryUser|Container).*", "TestChaos_.*", "TestFleetRoll_.*", "TestReaderEndpoints_.*", "TestBufferPoolWarmUp_.*", "TestSwitchoverUnderLoad_InterruptsNoConnectOrLogin",
+		"TestDemo_(FailsOver|OrdinaryUser|Container).*", "TestChaos_.*", "TestFleetRoll_.*", "TestReaderEndpoints_.*", "TestBufferPoolWarmUp_.*",
 	}
 )
 
