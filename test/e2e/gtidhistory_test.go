@@ -143,6 +143,9 @@ func (h gtidHistoryLab) resetGTIDStatement() string {
 // recloneHeldNodes runs `baton rejoin --all` and checks that it recloned exactly the given nodes.
 func (h gtidHistoryLab) recloneHeldNodes(at string, nodes ...string) {
 	h.t.Helper()
+	for _, n := range nodes { // the caller may have seen the state on another node
+		waitForBatonOutput(h.t, h.Lab, at, []string{"rejoin", n, "--dry-run"}, "reclone from")
+	}
 	var plans []api.RejoinPlan
 	h.must(json.Unmarshal([]byte(mustRunBaton(h.t, h.Lab, at, "rejoin", "--all", "--dry-run", "-o", "json")), &plans))
 	var planned []string
@@ -321,6 +324,7 @@ func (h gtidHistoryLab) testManualRepair() {
 			return err
 		}))
 	}
+	retryBatonUntilSuccess(h.t, h.Lab, h.replicaB, "rejoin", h.replicaA, "--as-is", "--dry-run")
 	mustRunBaton(h.t, h.Lab, h.replicaB, "rejoin", h.replicaA, "--as-is", "--yes", "--wait=false")
 	h.waitSemiSyncReceiver(h.replicaA)
 	h.execSQL(h.replicaA, "STOP REPLICA IO_THREAD")
@@ -365,6 +369,11 @@ func (h gtidHistoryLab) waitSemiSyncReceiver(node string) {
 func (h gtidHistoryLab) testReplicaGTIDReset() {
 	h.execSQL(h.replicaB, "STOP REPLICA", h.resetGTIDStatement())
 	h.waitConditionDetail(h.replicaB, cluster.HistoryChanged, "baton rejoin --all")
+	for _, at := range []string{h.primary, h.replicaA} { // an agent shows its own state before it has published it
+		h.waitNodeStatus(at, h.replicaB, "has published the reset", func(r api.NodeStatus) bool {
+			return slices.ContainsFunc(r.Conditions, func(c cluster.Condition) bool { return c.Reason == cluster.HistoryChanged })
+		})
+	}
 	assertCommandRejected(h.t, h.Lab, h.primary, "GTID history", "switchover", "--to", h.replicaB)
 	if st, err := h.Agents.Status(testContext(h.t), h.primary); err != nil || !slices.Contains(st.Acks.Members, cluster.NodeName(h.replicaA)) {
 		h.t.Errorf("%s has left the ack set: %v, %v", h.replicaA, st.Acks.Members, err)
@@ -417,8 +426,5 @@ func (h gtidHistoryLab) testGTIDResetThenPrimaryLost() {
 	if got := h.queryValue(h.primary, "SELECT COUNT(*) FROM app.writes WHERE run = 904"); got != "1" {
 		h.t.Errorf("the row written after the reset is missing on %s", h.primary)
 	}
-	// Retry, because the restarted agent reports its own condition before the other nodes have
-	// received its fact.
-	retryBatonUntilSuccess(h.t, h.Lab, h.replicaA, "rejoin", h.primary, "--dry-run")
 	h.recloneHeldNodes(h.replicaA, h.primary)
 }

@@ -32,16 +32,20 @@ func TestLoad_ReplicationLagIsReportedForThrottling(t *testing.T) {
 // accuracy, and one for the age of the measurement.
 const lagTolerance = 2 * time.Second
 
+// commitWindow is the period in which a transaction was committed. It is long on a busy machine.
+type commitWindow struct{ earliest, latest time.Time }
+
 // insertRows commits count transactions of one row each, and returns the commit time of the first
 // one.
-func insertRows(t *testing.T, l *lab.Lab, primary string, from, count int) time.Time {
+func insertRows(t *testing.T, l *lab.Lab, primary string, from, count int) commitWindow {
 	t.Helper()
 	var statements []string
 	for id := range count {
 		statements = append(statements, fmt.Sprintf("INSERT INTO app.promised VALUES (%d)", from+id))
 	}
+	began := time.Now()
 	execOn(t, l, primary, statements[0])
-	first := time.Now()
+	first := commitWindow{began, time.Now()}
 	for chunk := range slices.Chunk(statements[1:], 200) {
 		execOn(t, l, primary, chunk...)
 	}
@@ -50,7 +54,7 @@ func insertRows(t *testing.T, l *lab.Lab, primary string, from, count int) time.
 
 // awaitLag waits until the nodes report that a replica lacks the given number of transactions and
 // lags by at least twice lagTolerance. oldest is the commit time of the oldest missing transaction.
-func awaitLag(t *testing.T, l *lab.Lab, nodes []string, replica string, transactions int, oldest time.Time) {
+func awaitLag(t *testing.T, l *lab.Lab, nodes []string, replica string, transactions int, oldest commitWindow) {
 	t.Helper()
 	reports := map[string]string{}
 	noError(t, waitStatus(testContext(t), l, "the lag of "+replica+" is reported", nodes, func(st api.Status) error {
@@ -58,12 +62,12 @@ func awaitLag(t *testing.T, l *lab.Lab, nodes []string, replica string, transact
 		if row.Lag == nil || row.LagAtLeast {
 			return fmt.Errorf("the lag is unknown: %q", row.LagText())
 		}
-		actual := time.Since(oldest)
+		actual, atMost := time.Since(oldest.latest), time.Since(oldest.earliest)
 		report := fmt.Sprintf("%d transactions, %s (actual: %d plus the write probes, %s)", *row.Behind, row.LagText(), transactions, api.FormatLag(actual, false))
 		reports[string(st.Node)] = report
-		probes := uint64(4 * (actual + lagTolerance).Seconds()) // the agent's write probes are transactions, too
+		probes := uint64(4 * (atMost + lagTolerance).Seconds()) // the agent's write probes are transactions, too
 		if *row.Behind < uint64(transactions) || *row.Behind > uint64(transactions)+probes ||
-			row.Lag.Duration() < 2*lagTolerance || (actual-row.Lag.Duration()).Abs() > lagTolerance {
+			row.Lag.Duration() < 2*lagTolerance || row.Lag.Duration() < actual-lagTolerance || row.Lag.Duration() > atMost+lagTolerance {
 			return errors.New(report)
 		}
 		return nil
@@ -161,8 +165,11 @@ func testLagWithPartitionedReceiver(t *testing.T, l *lab.Lab) {
 	primary, data := currentPrimary(t, l), l.DataNodes()
 	late := data[(slices.Index(data, primary)+1)%len(data)]
 	others := slices.DeleteFunc(slices.Clone(l.Nodes()), func(n string) bool { return n == late || n == primary })
+	beforePartition := time.Now()
 	mustInjectFault(t, l, "partition-pair", primary)
-	awaitLag(t, l, others, late, 10, insertRows(t, l, primary, 10_000, 10))
+	oldest := insertRows(t, l, primary, 10_000, 10)
+	oldest.earliest = beforePartition // the oldest missing transaction may be a write probe
+	awaitLag(t, l, others, late, 10, oldest)
 	waitForThrottleStatus(t, l, others, "", http.StatusTooManyRequests)
 
 	mustInjectFault(t, l, "power", late)

@@ -73,6 +73,15 @@ func startLaggingReplicaRun(t *testing.T, l *lab.Lab) laggingReplicaRun {
 	noError(t, g.clients.WaitForAckOnEachHost(ctx, g.clients.Now()))
 	// After 3 s of waiting for the lock, the replica's agent reports the applier as blocked.
 	awaitValue(t, l, g.blocked, "SELECT MAX(time) >= 3 FROM information_schema.processlist WHERE state LIKE 'Waiting for%lock'", "1")
+	for _, n := range l.DataNodes() { // an election ranks the replica by that report
+		waitForCondition(t, n+" knows that the applier is blocked", func(ctx context.Context) error {
+			facts, err := l.Agents.Facts(ctx, n)
+			if b := facts[cluster.NodeName(g.blocked)].Server.Replica.Backlog; err == nil && b.Current.State == "" {
+				err = fmt.Errorf("the backlog is %+v", b)
+			}
+			return err
+		})
+	}
 	return g
 }
 

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -44,7 +45,7 @@ func TestSwitchover_LongStatementDoesNotBlockWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	c, err := l.Load.Start(ctx, load.Options{})
+	c, err := l.Load.Start(ctx, load.Options{ConnectTimeout: 5 * time.Second, ResponseTimeout: 5 * time.Second}) // the machine may be busy
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,8 +61,13 @@ func TestSwitchover_LongStatementDoesNotBlockWrites(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 10 {
-		if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
+	for i := 0; i < 10 || len(switchoverErr) == 0; i++ {
+		// The clients' timeouts would hide a short attempt to stop writes.
+		const attempts = "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE 'SET GLOBAL %read_only = ON'"
+		if st, err := l.Agents.Status(ctx, primary); err == nil && st.Phase != cluster.PhaseSteady || mustQueryValue(t, l, primary, attempts) != "0" {
+			t.Fatalf("the switchover tries to stop writes while the statement runs (phase %s)", st.Phase)
+		}
+		if err := c.WaitForAckOnEachHost(ctx, c.Now()+100*time.Millisecond); err != nil {
 			t.Fatalf("clients cannot write while the switchover waits: %v", err)
 		}
 	}

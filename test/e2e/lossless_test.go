@@ -3,6 +3,7 @@
 package e2e_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -52,10 +53,13 @@ func TestSemiSync_WeakenedSettingsAreRestored(t *testing.T) {
 		if _, err := waitCondition(ctx, l, primary, cluster.SemiSyncOff, false); err != nil {
 			t.Fatal(err)
 		}
-		after, err := os.ReadFile(log)
-		if err != nil {
-			t.Fatal(err)
-		}
+		var after []byte // the status may be older than the condition
+		waitForCondition(t, "the log shows that the condition began and ended", func(context.Context) (err error) {
+			if after, err = os.ReadFile(log); err == nil && strings.Count(string(after[len(before):]), "what=semi-sync-off") < 2 {
+				err = errors.New("a line is missing after " + c.set)
+			}
+			return err
+		})
 		if newLog := string(after[len(before):]); !strings.Contains(newLog, "what=semi-sync-off") ||
 			!strings.Contains(newLog, c.logged) {
 			t.Errorf("after %s the agent did not log %q", c.set, c.logged)

@@ -243,10 +243,14 @@ func TestFailover_KillsBackupLockOnOnlyReplica(t *testing.T) {
 func TestFailover_SkipsDelayedReplica(t *testing.T) {
 	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	late, next := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
-	mustRunBaton(t, l, primary, "maintenance", late, "on")
-	if err := l.Servers.Exec(ctx, late, "STOP SLAVE", "CHANGE MASTER TO MASTER_DELAY = 3600", "START SLAVE"); err != nil {
-		t.Fatal(err)
+	setDelay := func(seconds string) {
+		// An agent that has just changed the source may start replication again before CHANGE MASTER.
+		waitForCondition(t, "the replica accepts the delay", func(ctx context.Context) error {
+			return l.Servers.Exec(ctx, late, "STOP SLAVE", "CHANGE MASTER TO MASTER_DELAY = "+seconds, "START SLAVE")
+		})
 	}
+	mustRunBaton(t, l, primary, "maintenance", late, "on")
+	setDelay("3600")
 	mustRunBaton(t, l, primary, "maintenance", late, "off")
 	if detail, err := waitCondition(ctx, l, late, cluster.UnfitAsPrimary, true); err != nil ||
 		!strings.Contains(detail, "replication delay of 3600 s") {
@@ -269,9 +273,7 @@ func TestFailover_SkipsDelayedReplica(t *testing.T) {
 	if _, err := l.Faults.Heal(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Servers.Exec(ctx, late, "STOP SLAVE", "CHANGE MASTER TO MASTER_DELAY = 0", "START SLAVE"); err != nil {
-		t.Fatal(err)
-	}
+	setDelay("0")
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Error(err)
 	}
