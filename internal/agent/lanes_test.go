@@ -40,7 +40,7 @@ func newStubExecutor() (*executor.Host, *timeline.Recorder) {
 		Addresses:    noopVIPs{}, Process: stoppedProcess{},
 		Settings: func() cluster.Settings { return cluster.Settings{} }, IsServerHung: no, WriteTimedOut: no,
 		OnFenced: func(cluster.Epoch) {}, ReportProgress: func(string) {},
-		Observe: func(context.Context) (cluster.ServerFact, error) { return cluster.ServerFact{}, nil },
+		Observe: func(context.Context) (cluster.Reading, error) { return cluster.Reading{}, nil },
 	}, recorder
 }
 
@@ -54,10 +54,10 @@ func TestFence_DoesNotWaitForReplicationBlockStep(t *testing.T) {
 	h, recorder := newStubExecutor()
 	h.Gate = cuttingGate{hostgate.NewFallback()}
 	waits := make(chan struct{})
-	h.Observe = func(ctx context.Context) (cluster.ServerFact, error) {
+	h.Observe = func(ctx context.Context) (cluster.Reading, error) {
 		close(waits)
 		<-ctx.Done() // simulates a reading that hangs
-		return cluster.ServerFact{}, ctx.Err()
+		return cluster.Reading{}, ctx.Err()
 	}
 	l := &stepQueueRunner{performStep: h.ExecuteStep, results: make(chan stepResult, 2), timeline: recorder, log: h.Log,
 		cancelFuncs: map[reconcile.Lane]context.CancelFunc{}}

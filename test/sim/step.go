@@ -28,7 +28,7 @@ func (a *agent) newExecutor() *executor.Host {
 		CompleteCommitWatch: func(context.Context) {
 			if s, _ := a.h.srv.fact(); a.h.srv.isResponsive() {
 				s.State = cluster.ServerUp
-				a.n.CompleteCommitWatch(s)
+				a.n.CompleteCommitWatch(s.Reading())
 			}
 		},
 		OnFenced: func(e cluster.Epoch) {
@@ -47,10 +47,12 @@ func (a *agent) newExecutor() *executor.Host {
 
 // awaitObservation reads the state of the server, and blocks the calling step until the result is
 // available.
-func (a *agent) awaitObservation(context.Context) (seen cluster.ServerFact, err error) {
+func (a *agent) awaitObservation(context.Context) (seen cluster.Reading, err error) {
 	a.w.await(func(goOn func()) {
 		a.observeServer(func(f cluster.ServerFact, observeErr error) {
-			seen, err = f, observeErr
+			if err = observeErr; err == nil {
+				seen = f.Reading()
+			}
 			a.w.scheduleAfter(0, goOn)
 		})
 	})

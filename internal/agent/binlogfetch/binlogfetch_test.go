@@ -43,9 +43,9 @@ func newCandidateReceiver(server db.Server, request func(context.Context, cluste
 		Settings: func() cluster.Settings {
 			return cluster.Settings{BackFill: budget, Lease: lease, RenewInterval: 10 * time.Millisecond, Durability: cluster.Async}
 		},
-		Observe: func(ctx context.Context) (cluster.ServerFact, error) {
+		Observe: func(ctx context.Context) (cluster.Reading, error) {
 			o, err := server.Observe(ctx)
-			return o.Server, err
+			return o.Server.Reading(), err
 		}}
 }
 

@@ -33,7 +33,7 @@ const minLosslessBackFillLimit = time.Minute
 // Receiver makes this host's server replicate transactions from the log of another node's server.
 type Receiver struct {
 	Settings       func() cluster.Settings
-	Observe        func(context.Context) (cluster.ServerFact, error)
+	Observe        func(context.Context) (cluster.Reading, error)
 	InSession      func(context.Context, func(db.Session) error) error
 	OpenStream     func(ctx context.Context, of cluster.NodeName, q Request) (io.ReadCloser, error)
 	ReportProgress func(string)
@@ -129,7 +129,7 @@ func contextCauseOrError(ctx context.Context, err error) error {
 
 // replicateFromStream makes the local server replicate the transactions in the incoming stream. It
 // returns the GTIDs that the server has received or executed afterwards.
-func (t *Receiver) replicateFromStream(ctx, limited context.Context, in *backfill.TransactionReceiver, own cluster.ServerFact) (serverGTIDs gtid.Set, err error) {
+func (t *Receiver) replicateFromStream(ctx, limited context.Context, in *backfill.TransactionReceiver, own cluster.Reading) (serverGTIDs gtid.Set, err error) {
 	encryption, err := t.tlsConfig()
 	if err != nil {
 		return serverGTIDs, err

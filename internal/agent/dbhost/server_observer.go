@@ -57,18 +57,18 @@ func (o *serverObserver) run(ctx context.Context) {
 	}
 }
 
-// observe queries the server once and reports its state. If the query fails, observe returns that
-// error, together with the state derived from the failure.
-func (o *serverObserver) observe(ctx context.Context) (cluster.ServerFact, error) {
+// observe queries the server once and reports its state. If the query fails, observe reports the
+// state derived from the failure, and returns only the error.
+func (o *serverObserver) observe(ctx context.Context) (cluster.Reading, error) {
 	select {
 	case o.readSlot <- struct{}{}:
 		defer func() { <-o.readSlot }()
 	case <-ctx.Done():
-		return cluster.ServerFact{}, ctx.Err()
+		return cluster.Reading{}, ctx.Err()
 	}
 
 	if ctx.Err() != nil {
-		return cluster.ServerFact{}, ctx.Err()
+		return cluster.Reading{}, ctx.Err()
 	}
 	call, cancel := context.WithTimeout(ctx, o.monitor.NextStatusQueryTimeout(o.clock.Now(), o.hangTimeout()))
 	defer cancel()
@@ -97,7 +97,10 @@ func (o *serverObserver) observe(ctx context.Context) (cluster.ServerFact, error
 	}
 	o.isHung.Store(fact.State == cluster.ServerHung)
 	o.report(fact, began)
-	return fact, err
+	if err != nil {
+		return cluster.Reading{}, err
+	}
+	return fact.Reading(), nil
 }
 
 // readStateAndMonitorProgress queries the server's state. While the server does not respond, the progress

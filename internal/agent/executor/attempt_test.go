@@ -56,8 +56,8 @@ func TestStopWrites_WaitsUntilCandidateAppliesFinalPosition(t *testing.T) {
 				t.Fatal(err)
 			}
 			s.calls = nil
-			h.Observe = func(context.Context) (cluster.ServerFact, error) {
-				return cluster.ServerFact{ReadOnly: true, Executed: gtid.MustParse("0-1-10")}, s.record("observe")
+			h.Observe = func(context.Context) (cluster.Reading, error) {
+				return cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true, Executed: gtid.MustParse("0-1-10")}.Reading(), s.record("observe")
 			}
 
 			_, err = h.stopWrites(t.Context(), &drainSession{fakeHost: s}, stopWritesAttempt{candidate: h.newCatchUpMonitor("db2", false), canUndo: undoable})

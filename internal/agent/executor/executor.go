@@ -64,7 +64,7 @@ type Host struct {
 
 	// Observe queries the database server's state and reports it to node.Node. Steps call Observe
 	// last, so that the next decision is based on the current state.
-	Observe func(ctx context.Context) (cluster.ServerFact, error)
+	Observe func(ctx context.Context) (cluster.Reading, error)
 	// IsServerHung reports whether the server was last found to be hung. WriteTimedOut reports whether the
 	// last write probe got no response.
 	IsServerHung, WriteTimedOut func() bool

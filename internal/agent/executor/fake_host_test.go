@@ -48,7 +48,7 @@ func (s *fakeHost) host() *Host {
 		Addresses: fakeVIPs{s}, Process: fakeProcess{s}, IsServerHung: no, WriteTimedOut: no,
 		Settings: func() cluster.Settings { return cluster.Settings{Service: s.isService} },
 		OnFenced: func(cluster.Epoch) { _ = s.record("report fenced") },
-		Observe:  func(context.Context) (cluster.ServerFact, error) { return cluster.ServerFact{}, s.record("observe") },
+		Observe:  func(context.Context) (cluster.Reading, error) { return cluster.Reading{}, s.record("observe") },
 		ClusterState: func() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
 			return cluster.Record{Epoch: 7}, nil
 		},

@@ -12,7 +12,7 @@ import (
 
 // The session panics if the step stops the receiver.
 func TestReconnect_DoesNotStopReceiverWhileApplierIsBusy(t *testing.T) {
-	var server cluster.ServerFact
+	server := cluster.ServerFact{State: cluster.ServerUp}
 	executed, err := gtid.Parse("0-1-100")
 	received, err2 := gtid.Parse("0-1-101")
 	if err := errors.Join(err, err2); err != nil {
@@ -21,7 +21,7 @@ func TestReconnect_DoesNotStopReceiverWhileApplierIsBusy(t *testing.T) {
 	server.Executed, server.Replica.Received, server.Replica.Receiver = executed, received, true
 	h := (&fakeHost{}).host()
 	h.Database = &failingServer{}
-	h.Observe = func(context.Context) (cluster.ServerFact, error) { return server, nil }
+	h.Observe = func(context.Context) (cluster.Reading, error) { return server.Reading(), nil }
 	if _, err := h.ExecuteStep(t.Context(), reconcile.Step{StepKind: reconcile.StepReconnect, Node: "db2"}); !errors.Is(err, errApplierBusy) {
 		t.Errorf("got %v, want %v", err, errApplierBusy)
 	}

@@ -90,8 +90,8 @@ func TestStopWrites_RunsOperationsInSafeOrder(t *testing.T) {
 			if tt.held {
 				gate.mode = reconcile.GateClientsPaused
 			}
-			h.Observe = func(context.Context) (cluster.ServerFact, error) {
-				return cluster.ServerFact{ReadOnly: true}, s.record("observe")
+			h.Observe = func(context.Context) (cluster.Reading, error) {
+				return cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true}.Reading(), s.record("observe")
 			}
 			_, err := h.stopWrites(t.Context(), &drainSession{fakeHost: s, running: tt.running, logins: 1}, stopWritesAttempt{})
 			if got := strings.Join(s.calls, ", "); got != tt.calls || (err != nil) != (tt.refused != "") {

@@ -58,8 +58,9 @@ func (n *Node) watchServerStatus(s cluster.ServerFact) {
 
 // CompleteCommitWatch ends the observation with a status that was read after the clients were cut
 // off. The commits that fencing releases afterwards reach no client, and so do not count.
-func (n *Node) CompleteCommitWatch(s cluster.ServerFact) {
-	if n.watchServerStatus(s); !n.Commits.isOpen() {
+func (n *Node) CompleteCommitWatch(read cluster.Reading) {
+	s := read.Fact()
+	if n.watchServerStatus(s); !read.IsReadable() || !n.Commits.isOpen() {
 		return
 	}
 	n.Commits.End = cluster.WatchComplete
@@ -81,7 +82,7 @@ func (n *Node) updateCommitWatch(in reconcile.Input) {
 	case !isObserved:
 	case r.Primary != n.Self:
 		if isReadOnly {
-			n.CompleteCommitWatch(s)
+			n.CompleteCommitWatch(s.Reading())
 		}
 	case w.isOpen():
 		w.Epoch = r.Epoch // a switchover that is rolled back continues the observation

@@ -52,7 +52,7 @@ func TestCommitWatch_KeepsGapUntilAckSetHasCommits(t *testing.T) {
 
 func TestCommitWatch_IgnoresCommitsReleasedAfterFencing(t *testing.T) {
 	n, _ := watchedPrimary(cluster.CommitWatch{Epoch: 5, Incarnation: "s"})
-	n.CompleteCommitWatch(n.Server)
+	n.CompleteCommitWatch(n.Server.Reading())
 	n.Server.SemiSyncSource.Released++
 	n.UpdateServerStatus(n.Server, 1)
 	n.MarkServerGone(cluster.ServerExiting, true)
