@@ -65,7 +65,7 @@ func testAdoptedTLSOptionsAreKept(t *testing.T, l *lab.Lab) {
 		{"switchover", func(t *testing.T) { switchOver(t, l, "db2") }}, // db1 has never had a channel
 		{"blocked host", func(t *testing.T) { testBlockedHostIsUnblocked(t, l) }},
 		{"failover with back-fill after a restart of the agent", func(t *testing.T) {
-			mustRunBaton(t, l, "db2", "restart") // the promotion has removed the channel of db2
+			restartAgentWhenIdle(t, l, "db2") // the promotion has removed the channel of db2
 			waitSteady(t, l)
 			if v, f := crashWithUnreplicatedWrites(t, l, ""); v.Lost != 0 || f.Recovered < minUnreplicatedWrites {
 				t.Errorf("%d acknowledged writes were lost; the history reports: %s", v.Lost, f)
@@ -87,7 +87,7 @@ func TestTLS_MissingServerCertificatesAreReported(t *testing.T) {
 	copyFile(t, filepath.Join(l.Dir, "tls", "ca.crt"), ca) // the agents' CA, which has signed no server certificate
 	for _, n := range l.Nodes() {
 		replaceInFile(t, l.ConfigFile(n), "    replication:\n", "    replication:\n        tls: true\n        ca: "+ca+"\n")
-		mustRunBaton(t, l, n, "restart")
+		restartAgentWhenIdle(t, l, n)
 	}
 	reports := func(t *testing.T, text string) {
 		t.Helper()
@@ -148,6 +148,15 @@ func testNoPlainTextFallback(t *testing.T, l *lab.Lab) {
 		waitForConditionDetail(t, l, n, cluster.UnfitAsPrimary, "offers no TLS")
 		waitSteady(t, l)
 	}
+	for _, n := range l.Nodes() {
+		waitForCondition(t, n+" knows that db3 offers no TLS", func(ctx context.Context) error {
+			facts, err := l.Agents.Facts(ctx, n)
+			if c := facts["db3"].Server.Connection; err == nil && c.UnfitReason == "" {
+				err = fmt.Errorf("db3 has reported %+v", c)
+			}
+			return err
+		})
+	}
 	noError(t, lab.WaitUntil(oneMinuteContext(t), "a switchover is rejected because the candidate has no TLS", func(context.Context) error {
 		_, err := runBaton(t, l, "db1", "switchover", "--to", "db3")
 		if err == nil {
@@ -188,7 +197,7 @@ func testManualTLSChangeIsReverted(t *testing.T, l *lab.Lab, want channelTLSOpti
 	if l.Flavor == flavor.MySQL {
 		weaken = []string{"STOP REPLICA IO_THREAD", "CHANGE REPLICATION SOURCE TO SOURCE_SSL_VERIFY_SERVER_CERT = 0", "START REPLICA"}
 	}
-	mustRunBaton(t, l, primary, "pause")
+	pauseForManualChanges(t, l)
 	noError(t, waitForAgentPolls(testContext(t), l, 2))
 	for _, n := range replicaNames(l, primary) {
 		noError(t, l.Servers.Exec(testContext(t), n, weaken...))
@@ -235,7 +244,7 @@ func testPasswordRotation(t *testing.T, l *lab.Lab) {
 	rotateOnReplicas := func(users ...string) {
 		writeFiles(users...)
 		alter(others[0], users...)
-		mustRunBaton(t, l, others[0], "restart")
+		restartAgentWhenIdle(t, l, others[0])
 		alter(others[1], users...)
 		reloadAgents(t, l)
 	}
@@ -412,6 +421,19 @@ func restartServer(t *testing.T, l *lab.Lab, node string) {
 	t.Helper()
 	noError(t, l.Servers.Stop(testContext(t), node))
 	noError(t, l.Servers.Start(testContext(t), node))
+}
+
+// restartAgentWhenIdle restarts an agent in place. It repeats the command only after a refusal, which
+// a running step or a new cluster record causes.
+func restartAgentWhenIdle(t *testing.T, l *lab.Lab, node string) {
+	t.Helper()
+	waitForCondition(t, node+" accepts a restart", func(context.Context) error {
+		_, err := runBaton(t, l, node, "restart")
+		if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 3 {
+			noError(t, err)
+		}
+		return err
+	})
 }
 
 func reloadAgents(t *testing.T, l *lab.Lab) {

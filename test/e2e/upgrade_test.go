@@ -48,7 +48,7 @@ func testUpgradeAndDowngrade(t *testing.T, commit string, o lab.Options) {
 	others := replicaNames(l, primary)
 	restart := func(nodes ...string) {
 		for _, n := range nodes {
-			mustRunBaton(t, l, n, "restart")
+			restartAgentWhenIdle(t, l, n)
 			if err := l.WaitSteady(testContext(t)); err != nil {
 				t.Fatalf("after the restart of %s: %v", n, err)
 			}

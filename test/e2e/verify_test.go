@@ -195,7 +195,7 @@ func testVerifyResumesAfterInterruptAndRestart(t *testing.T, l *lab.Lab) {
 	noError(t, c.Process.Signal(os.Interrupt))
 	c.require(t, 130, "--resume")
 	unblock()
-	mustRunBaton(t, l, node, "restart")
+	restartAgentWhenIdle(t, l, node)
 	waitSteady(t, l)
 	startVerify(t, l, primary, node, "--resume").require(t, 0, node+": equal", "resumed")
 }
@@ -207,12 +207,15 @@ func testDifferenceOutlastsRestartAndFailover(t *testing.T, l *lab.Lab) {
 		"DELETE FROM app.orders WHERE id BETWEEN 1500 AND 1502", "INSERT INTO app.orders VALUES (9000, 0)"))
 	startVerify(t, l, intact).require(t, 7, wrong+": DIFFERS", intact+": equal", "1 changed row, id = 7", "3 missing rows, id = 1500 to 1502", "1 extra row, id = 9000")
 
-	mustRunBaton(t, l, wrong, "restart")
+	restartAgentWhenIdle(t, l, wrong)
 	waitSteady(t, l)
 	waitForDifferingNodes(t, l, wrong)
-	if st, err := l.Agents.Status(testContext(t), primary); err != nil || st.Readiness.State != cluster.FailoverAtRisk {
-		t.Errorf("got the readiness %+v (%v), want at-risk", st.Readiness, err)
-	}
+	noError(t, waitStatus(testContext(t), l, "a failover is at risk", []string{primary}, func(st api.Status) error {
+		if st.Readiness.State != cluster.FailoverAtRisk {
+			return fmt.Errorf("the readiness is %+v", st.Readiness)
+		}
+		return nil
+	}))
 	t.Log(mustRunBaton(t, l, primary, "status"))
 	requireBatonFails(t, l, primary, 3, "--force", "switchover", "--to", wrong)
 	requireBatonFails(t, l, primary, 3, "data-differs", "switchover", "--to", wrong, "--dry-run")

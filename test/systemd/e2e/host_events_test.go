@@ -99,6 +99,9 @@ func TestHostEvents_LoseNoAcknowledgedWrites(t *testing.T) {
 		t.Run(d.name, func(t *testing.T) {
 			h := sharedCluster(t)
 			primary := waitSteady(t, h)
+			if d.causesSwitchover { // the replicas may still reconnect after the previous event
+				waitForScript(t, h, primary, "baton switchover --dry-run")
+			}
 			c := startClients(t, h, systemd.VirtualAddress)
 			d.do(t, h, primary, nextNode(primary))
 			j, now := stopClientsAndVerify(t, h, c)

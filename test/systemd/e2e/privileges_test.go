@@ -20,6 +20,10 @@ hooks:
   - {name: a-key, command: [/usr/bin/install, -o, mysql, /root/.ssh/authorized_keys, /srv/key], before: [steady]}
 `
 
+// restartAgentScript repeats the restart only after a refusal, which a running step or a new cluster
+// record causes.
+const restartAgentScript = `until baton restart; do [ $? = 3 ]; [ $SECONDS -lt 120 ]; sleep 1; done`
+
 // TestSystemdUnit_AllowsDocumentedEndpointsAndHooks checks that the documented endpoints and hooks work
 // when the agent runs under the packaged systemd unit.
 func TestSystemdUnit_AllowsDocumentedEndpointsAndHooks(t *testing.T) {
@@ -29,7 +33,7 @@ func TestSystemdUnit_AllowsDocumentedEndpointsAndHooks(t *testing.T) {
 		runOn(t, h, n, `mkdir -p /etc/nginx/baton /etc/mysqlrouter /etc/haproxy/conf.d
 			echo 'server {{.Primary.HostPort}}' >/root/shop.tmpl
 			cp /etc/baton/baton.yaml /root; cat >>/etc/baton/baton.yaml <<'END'`+privilegedConfig+`END
-			baton restart`)
+			`+restartAgentScript)
 	}
 	waitForEndpoints := func(to string) {
 		t.Helper()
@@ -43,6 +47,8 @@ func TestSystemdUnit_AllowsDocumentedEndpointsAndHooks(t *testing.T) {
 	}
 	waitForEndpoints(primary)
 
+	waitSteady(t, h)
+	waitForScript(t, h, primary, "baton switchover --dry-run")
 	runOn(t, h, primary, "baton switchover")
 	now := waitSteady(t, h)
 	if now == primary {
@@ -51,7 +57,7 @@ func TestSystemdUnit_AllowsDocumentedEndpointsAndHooks(t *testing.T) {
 	waitForEndpoints(now)
 	for _, n := range nodes {
 		waitForScript(t, h, n, "stat -c %U /var/lib/mysql/sudo /srv/key | uniq | grep -x mysql")
-		runOn(t, h, n, "rm /var/lib/mysql/sudo /srv/key; cp /root/baton.yaml /etc/baton/; baton restart")
+		runOn(t, h, n, "rm /var/lib/mysql/sudo /srv/key; cp /root/baton.yaml /etc/baton/; "+restartAgentScript)
 	}
 	waitSteady(t, h)
 }
