@@ -63,7 +63,7 @@ func replicationStateOf(s Snapshot, n NodeStatus) ReplicationState {
 		return ""
 	}
 	o := cluster.ReplicaObservation{IsAgentSilent: n.RuntimeRole == RoleUnreachable, Server: n.Server,
-		Replica: s.Facts[n.Name].Value.Server.Replica, Lag: s.lagOf(n.Name), IsLoginRefused: s.Facts[n.Name].Value.Server.LoginError != ""}
+		Reading: s.Facts[n.Name].Value.Server.Reading(), Lag: s.lagOf(n.Name)}
 	return replicationStates[o.ReplicationState(s.Settings.HandoffTimeout)]
 }
 

@@ -31,6 +31,10 @@ func (st Status) nodeProblems(n NodeStatus) (all []Problem) {
 	case n.Held != "":
 		all = with(reasons.Warning, cluster.RejectedOnHold, &cluster.Message{Text: n.Held}, "")
 	case slices.ContainsFunc(all, func(p Problem) bool { return slices.Contains(nodeFailures, p.Reason) }), !st.shouldReplicate(n):
+	case n.Server == cluster.ServerUp && n.Replication == ReplicationUnknown:
+		if _, isExplained := n.findCondition(cluster.AccountRefused); !isExplained {
+			all = with(reasons.Warning, cluster.ServerDown, cluster.NewMessage("server-unreadable", "its server runs, but does not answer the agent's status query"), "")
+		}
 	case n.ApplierStopped:
 		all = with(reasons.Warning, cluster.ReplicationStopped, cluster.NewMessage("applier-stopped", "its applier (SQL thread) is stopped"), "")
 	case st.ObserveReplica(n).ReplicationState(cluster.NoLagLimit) != cluster.ReplicaStateHealthy:

@@ -17,12 +17,15 @@ const DefaultMaxLag = 10 * time.Second
 func (st Status) ObserveReplica(n NodeStatus) cluster.ReplicaObservation {
 	_, isSourceInCluster := st.findNode(cluster.NodeName(n.Source))
 	o := cluster.ReplicaObservation{
-		IsAgentSilent: n.RuntimeRole == RoleUnreachable, Server: n.Server, ReadOnly: n.ReadOnly, HoldReason: n.Held, Errant: n.Errant,
+		IsAgentSilent: n.RuntimeRole == RoleUnreachable, Server: n.Server, HoldReason: n.Held, Errant: n.Errant,
 		IsGateClosed: reconcile.IsGateClosedToReaders(n.Mode, reconcile.GateMode(n.Gate)),
 		Primary:      st.Primary, IsPrimaryChanging: st.HasRecord && st.Phase != cluster.PhaseSteady,
 		HasValidSource: isSourceInCluster && n.RuntimeRole != RoleStandalone,
-		Replica: cluster.ReplicaFact{Source: cluster.NodeName(n.Source), Receiver: n.Receiving, Receiving: n.Receiving,
-			Applier: !n.ApplierStopped, Error: n.ReplError, Delay: n.DelaySeconds},
+	}
+	if n.Replication != ReplicationUnknown {
+		replica := cluster.ReplicaFact{Source: cluster.NodeName(n.Source), Receiver: n.Receiving, Receiving: n.Receiving,
+			Applier: !n.ApplierStopped, Error: n.ReplError, Delay: n.DelaySeconds}
+		o.Reading = cluster.ServerFact{State: n.Server, ReadOnly: n.ReadOnly, Replica: replica}.Reading()
 	}
 	if n.Behind != nil { // an older agent reports no lag time, so only a replica without a backlog has a known lag
 		o.Lag = cluster.Lag{Known: true, Transactions: *n.Behind, LowerBound: n.LagAtLeast || n.Lag == nil && *n.Behind > 0}

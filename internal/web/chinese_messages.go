@@ -122,6 +122,7 @@ var chineseMessages = map[cluster.MessageID]string{
 	"observe-mode":         "观察模式下 Baton 不进行故障切换",
 	"by-operator":          "操作者 {1}",
 	"not-replicating":      "它没有在复制",
+	"server-unreadable":    "它的数据库在运行，但没有响应 agent 的状态查询",
 	"settings-differ":      "它的设置与 {1} 不同",
 	"status-unavailable":   "无法读取该集群的状态：{1}",
 

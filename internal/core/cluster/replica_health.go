@@ -11,19 +11,16 @@ import (
 type ReplicaObservation struct {
 	IsAgentSilent bool
 	Server        ServerState
-	ReadOnly      bool
+	Reading       Reading
 	IsGateClosed  bool
 	HoldReason    string
 	Errant        string
-	// IsLoginRefused is true if the agent cannot log in, so that the other values may be outdated.
-	IsLoginRefused bool
 
 	Primary NodeName
 	// IsPrimaryChanging is true during a failover or switchover, when replicas stop briefly to change
 	// their source.
 	IsPrimaryChanging bool
 	HasValidSource    bool // the source is the primary, or the configured source of a cascading replica
-	Replica           ReplicaFact
 	Lag               Lag
 }
 
@@ -75,18 +72,18 @@ func (o ReplicaObservation) WhyUnusable() string {
 		return "its agent does not respond"
 	case o.Server != ServerUp:
 		return "the server is " + cmp.Or(string(o.Server), "not known")
-	case o.IsLoginRefused:
-		return "the state of the server is unknown, because it refuses the agent's login"
+	case !o.Reading.IsReadable():
+		return "the state of the server is unknown, because it is busy or refuses the agent's login"
 	case o.HoldReason != "":
 		return "the node is held: " + o.HoldReason
 	case o.Errant != "":
 		return "the server has the errant transactions " + o.Errant
-	case !o.ReadOnly:
+	case !o.Reading.ReadOnly:
 		return "the server accepts writes but is not primary"
 	case o.IsGateClosed:
 		return "the gate is closed"
-	case o.Replica.Error != "":
-		return "replication has stopped: " + o.Replica.Error
+	case o.Reading.Replica.Error != "":
+		return "replication has stopped: " + o.Reading.Replica.Error
 	case !o.HasValidSource && !o.IsPrimaryChanging:
 		return fmt.Sprintf("the server does not replicate from %s", o.primaryName())
 	}
@@ -95,10 +92,10 @@ func (o ReplicaObservation) WhyUnusable() string {
 
 // ReplicationState is the part of Assess that judges the replication threads and the lag.
 func (o ReplicaObservation) ReplicationState(maxLag time.Duration) ReplicaState {
-	r := o.Replica
+	r := o.Reading.Replica
 	isReceiverStopped := !r.Started && !r.Receiver
 	switch {
-	case o.IsAgentSilent, o.IsLoginRefused, o.Server == ServerHung, o.Server == ServerUnknown:
+	case o.IsAgentSilent, o.Server == ServerUp && !o.Reading.IsReadable(), o.Server == ServerHung, o.Server == ServerUnknown:
 		return ReplicaStateUnknown
 	case o.Server != ServerUp || r.Source == "" && r.Foreign == "":
 		return ReplicaStateStopped
@@ -119,7 +116,7 @@ func (o ReplicaObservation) ReplicationState(maxLag time.Duration) ReplicaState 
 }
 
 func (o ReplicaObservation) delay() time.Duration {
-	return time.Duration(o.Replica.Delay) * time.Second
+	return time.Duration(o.Reading.Replica.Delay) * time.Second
 }
 
 func (o ReplicaObservation) primaryName() NodeName { return cmp.Or(o.Primary, "the primary") }

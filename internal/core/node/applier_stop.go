@@ -60,7 +60,7 @@ func (n *Node) trackApplierStop(s TickInput) {
 	switch {
 	case rep.Source == "" || rep.Broken || needsRepair || slices.ContainsFunc(s.Running, reconcile.Step.MayStopApplier):
 		reset(applierManagedByAgent)
-	case t.state == applierManagedByAgent && srv.ReadCount < n.SettledReadCount: // the status may be older than a failed step
+	case t.state == applierManagedByAgent && !n.isStatusSettled(): // the status may be older than a failed step
 	case rep.Applier && rep.Started:
 		reset(applierRunning)
 	case rep.Applier:

@@ -77,7 +77,7 @@ func (n *Node) updateCommitWatch(in reconcile.Input) {
 		return
 	}
 	isObserved, isServing := s.State == cluster.ServerUp && s.LoginError == "", reconcile.ServingEpoch(in) != 0
-	isReadOnly := s.ReadOnly && !n.Host.MayBeWritable
+	isReadOnly := s.Reading().ReadOnly && !n.Host.MayBeWritable
 	switch {
 	case !isObserved:
 	case r.Primary != n.Self:

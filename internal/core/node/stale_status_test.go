@@ -1,10 +1,12 @@
 package node
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/detect"
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
@@ -68,5 +70,30 @@ func TestStaleStatus_DoesNotDescribeRestartedServer(t *testing.T) {
 	p.readStatus(atSecond(4))
 	if p.failToReadStatus(atSecond(5)); p.Server.State != cluster.ServerUp {
 		t.Errorf("after a successful query, the server is %s", p.Server.State)
+	}
+}
+
+func TestStaleStatus_GrantsNothing(t *testing.T) {
+	for name, fail := range map[string]func(*ServerMonitor) cluster.ServerFact{
+		"refused login": func(m *ServerMonitor) cluster.ServerFact { return m.RecordLoginRefusal("denied", true, atSecond(9)) },
+		"busy server": func(m *ServerMonitor) cluster.ServerFact {
+			m.RecordProgress(detect.ProgressEvidence{At: atSecond(9), What: "writing the binary log"})
+			return m.RecordNoResponse(true, atSecond(9), time.Second)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newReplacedPrimary()
+			p.UpdateServerStatus(fail(&p.monitor), atSecond(9))
+			if plan := p.plan(); plan.HasStep(reconcile.StepGateReadOnly) || p.Commits.End != "" {
+				t.Errorf("closed gate: the steps are %v, and the commit watch is %q", plan.Steps, p.Commits.End)
+			}
+			p.UpdateFirewallGateState(reconcile.GateOpenRead, nil, nil)
+			if plan := p.plan(); plan.HasStep(reconcile.StepGateClose) {
+				t.Errorf("open gate: the steps are %v", plan.Steps)
+			}
+			if why := reconcile.WhyNotHealthyReplica(p.ReconcileInput(TickInput{Now: atSecond(10)})); !strings.Contains(why, "unknown") {
+				t.Errorf("the replica check says %q", why)
+			}
+		})
 	}
 }

@@ -73,9 +73,9 @@ func WhyCannotServeReads(node cluster.NodeName, fact cluster.Fact, gate GateMode
 
 func observeReplica(node cluster.NodeName, fact cluster.Fact, gate GateMode, in Input) cluster.ReplicaObservation {
 	r, srv := in.Record, fact.Server
-	return cluster.ReplicaObservation{Server: srv.State, ReadOnly: srv.ReadOnly, IsGateClosed: IsGateClosedToReaders(fact.Mode, gate),
+	return cluster.ReplicaObservation{Server: srv.State, Reading: srv.Reading(), IsGateClosed: IsGateClosedToReaders(fact.Mode, gate),
 		HoldReason: fact.HoldReason, Errant: fact.Errant.String(), Primary: r.Primary, IsPrimaryChanging: r.Phase != cluster.PhaseSteady,
-		HasValidSource: in.Settings.IsValidSource(node, srv.Replica.Source, r.Primary), Replica: srv.Replica, IsLoginRefused: srv.LoginError != ""}
+		HasValidSource: in.Settings.IsValidSource(node, srv.Replica.Source, r.Primary)}
 }
 
 // IsGateClosedToReaders reports whether the gate of a replica is in any state other than those that

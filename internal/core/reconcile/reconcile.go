@@ -66,13 +66,27 @@ func planFirewallGateOfNonPrimary(in Input, plan *Plan) {
 	case readable && !settled:
 		plan.WaitReason = "waiting for the steps of an earlier cluster record to finish"
 	case readable && in.Host.Gate != GateOpenRead:
-		plan.addStep(LaneGate, Step{StepKind: StepGateReadOnly})
+		planOpeningGateForReaders(srv.Reading(), in.Host.Gate, plan)
 	case !readable && in.Host.Gate != GateClosed:
 		plan.addStep(LaneGate, Step{StepKind: StepGateClose})
 	}
 }
 
+// planOpeningGateForReaders opens the firewall gate without a lease. A last known status only keeps an
+// open gate open, so that a refused login of the agent does not disconnect the readers.
+func planOpeningGateForReaders(server cluster.Reading, gate GateMode, plan *Plan) {
+	switch {
+	case server.ReadOnly:
+		plan.addStep(LaneGate, Step{StepKind: StepGateReadOnly})
+	case gate != GateClosed:
+		plan.addStep(LaneGate, Step{StepKind: StepGateClose})
+	}
+}
+
 // ServingEpoch returns the epoch in which this host serves clients, or 0 if it does not serve.
+//
+// It accepts a last known status: the lease makes the server the only writer, and the write probe shows
+// whether it works. A busy primary, or one that refuses its agent's login, therefore keeps its clients.
 func ServingEpoch(in Input) cluster.Epoch {
 	r, srv := in.Record, in.LocalFact.Server
 	if r.Primary != in.Self || !in.Lease.IsValid(r.Epoch, in.Now) || in.Host.Gate != GateOpenLeased {

@@ -58,7 +58,7 @@ const (
 // PlanSupersededServer returns the next action of a superseded node with the fact own.
 func PlanSupersededServer(own cluster.Fact) SupersededAction {
 	switch srv, r := own.Server, own.Server.Replica; {
-	case own.Mode != cluster.ModeActive || srv.State != cluster.ServerUp || !srv.ReadOnly:
+	case own.Mode != cluster.ModeActive || !srv.Reading().ReadOnly:
 		return SupersededWait
 	case r.Started:
 		return SupersededStopReplication
