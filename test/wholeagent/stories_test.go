@@ -55,3 +55,8 @@ func TestReplicaCheck_FailsOnNodeIsolatedDuringSwitchover(t *testing.T) {
 	faults := []Fault{{Kind: Switchover}, {Kind: Isolate, Host: 1, After: 30 * time.Millisecond}}
 	runOnBothFlavors(t, 1, Round{Faults: faults, Lasts: 25 * time.Second, MustServe: true})
 }
+
+func TestSwitchover_RestartsReceiverOfCandidate(t *testing.T) {
+	faults := []Fault{disturbAll(0, statementCalls, startLate), {Kind: Switchover}, {Kind: StopReceiver, After: 5 * time.Second, AfterChanges: 1}}
+	runOnBothFlavors(t, 1, Round{Faults: faults, Lasts: 18 * time.Second, MustServe: true})
+}

@@ -134,6 +134,7 @@ func planSwitchoverOnReplica(in Input, plan *Plan) {
 		return
 	}
 	if in.Self != r.Candidate {
+		planRestartOfNeededReplica(in, plan)
 		planEarlyRepointToCandidate(in, plan)
 		return
 	}
@@ -143,12 +144,23 @@ func planSwitchoverOnReplica(in Input, plan *Plan) {
 	}
 	p, srv := in.Peers[r.Primary], in.LocalFact.Server
 	if p.FinalPosition == nil || p.FinalPosition.Epoch != r.Epoch {
+		planRestartOfNeededReplica(in, plan)
 		planAckResend(in, plan) // commits that wait for a lost acknowledgement keep the old primary from becoming read-only
 		return
 	}
 	if !srv.Executed.Contains(p.FinalPosition.At) {
 		plan.addStep(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: p.FinalPosition.At})
 		return
+	}
+}
+
+// planRestartOfNeededReplica restarts replication on the candidate, and on the replica that acknowledges
+// for the old primary. Otherwise commits would wait until the switchover times out.
+func planRestartOfNeededReplica(in Input, plan *Plan) {
+	r, rep := in.Record, in.LocalFact.Server.Reading().Replica
+	isNeeded := in.Self == r.Candidate || in.Self == ackReplicaKeptOnOldPrimary(in)
+	if isNeeded && rep.Source == r.Primary && !(rep.Started && rep.Applier) {
+		planReplication(in, plan)
 	}
 }
 
