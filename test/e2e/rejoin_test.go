@@ -287,7 +287,7 @@ func startBlockedReclone(t *testing.T, l *lab.Lab, primary, donor, node string) 
 
 func waitForRejoinStatus(t *testing.T, l *lab.Lab, what string, check func(api.Status) error) {
 	t.Helper()
-	if err := waitStatus(testContext(t), l, what, l.DataNodes()[:1], check); err != nil {
+	if err := waitStatus(testContext(t), l, what, []string{currentPrimary(t, l)}, check); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -127,6 +127,7 @@ func TestReplication_Error1236IsOneLastingCondition(t *testing.T) {
 func TestReplication_ApplierErrorIsOneLastingCondition(t *testing.T) {
 	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	node := replicaNames(l, primary)[0]
+	noError(t, l.WaitForAutomaticVerification(ctx)) // it would report the unlogged row
 	execOn(t, l, primary, "CREATE TABLE app.conflict (id INT PRIMARY KEY)")
 	waitForQueryResult(t, l, node, "SELECT COUNT(*) FROM app.conflict", "0")
 	noError(t, l.Servers.Exec(ctx, node, "SET STATEMENT sql_log_bin = 0 FOR INSERT INTO app.conflict VALUES (30000)"))
@@ -148,4 +149,5 @@ func TestReplication_ApplierErrorIsOneLastingCondition(t *testing.T) {
 	waitSteady(t, l)
 	execOn(t, l, primary, "DROP TABLE app.conflict")
 	waitSteady(t, l)
+	noError(t, l.WaitForAutomaticVerification(ctx)) // until then, the next test would find that the node may lack changes
 }

@@ -129,6 +129,10 @@ func TestErrantTransactions_OnReplicasAreResolved(t *testing.T) {
 			if !slices.Contains(st.Acks.Members, cluster.NodeName(a)) {
 				return fmt.Errorf("the ack set is %v", st.Acks.Members)
 			}
+			isErrant := slices.ContainsFunc(st.Nodes, func(r api.NodeStatus) bool { return string(r.Name) == a && r.Errant != "" })
+			if isErrant || st.Rejoin != nil { // it may not have left the ack set yet
+				return fmt.Errorf("its rewind has not ended: %+v", st.Rejoin)
+			}
 			return nil
 		})
 		if err != nil {
@@ -185,7 +189,7 @@ func TestErrantTransactions_OnReplicasAreResolved(t *testing.T) {
 	t.Run("the last replica has errant transactions that cannot be rewound", func(t *testing.T) {
 		primary := currentPrimary(t, l)
 		left, late := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
-		setMaintenance(t, l, primary, late, "on")
+		setMaintenance(t, l, late, late, "on") // its own agent must know, or it restarts the server
 		if err := l.Servers.Stop(testContext(t), late); err != nil {
 			t.Fatal(err)
 		}
@@ -337,7 +341,7 @@ func TestRejoin_ReclonesWhenBinlogsArePurged(t *testing.T) {
 	skipUnlessRecloneAvailable(t, flavor.MariaDB)
 	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	late, other := replicaNames(l, primary)[1], replicaNames(l, primary)[0]
-	setMaintenance(t, l, primary, late, "on")
+	setMaintenance(t, l, late, late, "on") // its own agent must know, or it restarts the server
 	if err := l.Servers.Stop(ctx, late); err != nil {
 		t.Fatal(err)
 	}

@@ -56,6 +56,7 @@ func TestRecover_FilteredAndOutdatedSurvivorReplacesNoData(t *testing.T) {
 	o.Flavor = flavor.MySQL
 	l, ctx := startRecoveryLab(t, o), testContext(t)
 	execOn(t, l, "db1", "CREATE DATABASE extra", "CREATE TABLE extra.orders (id INT PRIMARY KEY)", "CREATE TABLE extra.filtered (id INT PRIMARY KEY)")
+	waitForQueryResult(t, l, "db2", "SELECT COUNT(*) FROM extra.filtered", "0")
 	waitForQueryResult(t, l, "db3", "SELECT COUNT(*) FROM extra.filtered", "0")
 	execOn(t, l, "db3", "STOP REPLICA SQL_THREAD", "CHANGE REPLICATION FILTER REPLICATE_IGNORE_TABLE = (extra.filtered)", "START REPLICA SQL_THREAD")
 	waitForBatonOutput(t, l, "db3", []string{"status"}, "extra.filtered")

@@ -152,6 +152,7 @@ func testRecoveryOfTwoSites(t *testing.T, flavorName, repair string) {
 	requireBatonFails(t, l, survivor, 3, "the agent of db1 still answers", recoverA...)
 
 	// db2 gets a transaction that never reaches site b. It stops receiving first, so that it has no others.
+	waitForQueryResult(t, l, "db2", "SELECT COUNT(*) FROM extra.orders", "0")
 	mustRunBaton(t, l, "db2", "maintenance", "db2", "on")
 	execOn(t, l, "db2", "STOP REPLICA IO_THREAD")
 	waitForCondition(t, "db2 has applied its relay log", func(ctx context.Context) error {
@@ -356,6 +357,9 @@ func TestRecover_ResumesAfterAgentCrashes(t *testing.T) {
 	t.Parallel()
 	l, ctx := startRecoveryLab(t, lab.Options{Sites: []string{"a", "b", "b", "a", "a"}, Witnesses: 2}), testContext(t)
 	mustRunBaton(t, l, "db1", "token", "add", "monitor", "--role", "viewer")
+	for _, n := range []string{"db2", "db3"} { // site a commits to the store without them
+		waitForBatonOutput(t, l, n, []string{"token"}, "monitor")
+	}
 	clients, err := l.Load.Start(ctx, load.Options{})
 	noError(t, err)
 	defer clients.Stop()

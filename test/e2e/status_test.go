@@ -58,10 +58,10 @@ var statusIncidents = []statusCase{
 	{name: "maintenance", needsRepair: true, want: []string{`REPLICA: in-maintenance`},
 		begin: func(c *incident) { mustRunBaton(c.t, c.lab, c.primary, "maintenance", c.replica, "on") }},
 	{name: "stopped applier", needsRepair: true, want: []string{`warning +REPLICA: replication-stopped`},
-		begin: func(c *incident) { c.pause(); c.stopReplication(c.replica, "SQL_THREAD") }},
+		begin: func(c *incident) { pauseForManualChanges(c.t, c.lab); c.stopReplication(c.replica, "SQL_THREAD") }},
 	{name: "no acknowledgement", lab: "waiting primary", needsRepair: true, want: []string{`\A\w+: clients cannot write`, `effect +PRIMARY: commits-blocked`},
 		begin: func(c *incident) {
-			c.pause()
+			pauseForManualChanges(c.t, c.lab)
 			for _, n := range replicaNames(c.lab, c.primary) {
 				c.stopReplication(n, "IO_THREAD")
 			}
