@@ -22,8 +22,8 @@ func TestSwitchover_PrivilegedAccountLosesNoWrites(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := useSharedLab(t, flavor.MariaDB)
-	if err := l.Servers.Exec(testContext(t), currentPrimary(t, l), "GRANT ALL PRIVILEGES ON *.* TO boss@'%' IDENTIFIED BY 'boss-1'"); err != nil {
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
+	if err := l.Servers.Exec(ctx, primary, "GRANT ALL PRIVILEGES ON *.* TO boss@'%' IDENTIFIED BY 'boss-1'"); err != nil {
 		t.Fatal(err)
 	}
 	defer func() {

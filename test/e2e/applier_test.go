@@ -104,4 +104,5 @@ func TestSwitchover_LockedCandidateDoesNotBlockWrites(t *testing.T) {
 	waitForCondition(t, locked+" has caught up", l.Replication.Check)
 	noError(t, l.Agents.Switchover(ctx, locked))
 	waitUntilPrimary(t, l, locked)
+	waitSteady(t, l) // the next test shares this lab
 }

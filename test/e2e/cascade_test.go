@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -30,7 +31,8 @@ func testManualSiteWithCascadingReplica(t *testing.T, flavorName string) {
 		noError(t, l.Agents.Switchover(ctx, "db1"))
 		noError(t, l.WaitSteady(ctx))
 	}
-	clients, err := l.Load.Start(ctx, load.Options{})
+	// At the default rate, a replica on a busy machine may never catch up after a power failure.
+	clients, err := l.Load.Start(ctx, load.Options{WriteInterval: 100 * time.Millisecond})
 	noError(t, err)
 	defer clients.Stop()
 
@@ -40,6 +42,7 @@ func testManualSiteWithCascadingReplica(t *testing.T, flavorName string) {
 
 	t.Log("the cascading replica falls back to the primary, and returns")
 	mustInjectFault(t, l, "power", "db3")
+	requireClientsCanWrite(t, clients) // commits wait until db3 has left the ack set
 	waitForCascadingReplica(t, l, "db4", "db1")
 	_, err = l.Faults.Heal(ctx)
 	noError(t, err)

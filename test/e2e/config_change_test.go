@@ -136,9 +136,13 @@ func TestConfigSet_AppliesToAllNodes(t *testing.T) {
 		}
 		return nil
 	}))
-	if st, err := l.Agents.Status(testContext(t), primary); err != nil || st.Lease.LengthMS != 2000 {
-		t.Errorf("the lease duration was not restored to that of version 1: %+v (error: %v)", st.Lease, err)
-	}
+	// The primary has extended its lease for the restart, and shortens it with a later renewal.
+	noError(t, waitStatus(testContext(t), l, "the lease has the duration of version 1", []string{primary}, func(st api.Status) error {
+		if st.Lease.LengthMS != 2000 {
+			return fmt.Errorf("the lease is %+v", st.Lease)
+		}
+		return nil
+	}))
 	assertPrimaryChanged(t, runFaultUnderLoad(t, l, "crash", ""))
 }
 
@@ -157,10 +161,7 @@ func TestConfigSet_SwitchesOverOnlyWithHandOverFlag(t *testing.T) {
 	if out, err := change(); err == nil || !strings.Contains(out, "BGP sessions end") {
 		t.Fatalf("want a rejection that mentions the BGP sessions, got %v", err)
 	}
-	c, err := l.Load.Start(testContext(t), load.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := startClients(t, l, load.Options{})
 	if _, err := change("--hand-over"); err != nil {
 		t.Error(err)
 	}

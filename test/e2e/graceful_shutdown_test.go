@@ -3,6 +3,7 @@
 package e2e_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -42,9 +43,14 @@ func TestAgentStop_OnPrimaryTriggersSwitchover(t *testing.T) {
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if history := mustRunBaton(t, l, primary, "history", "last"); strings.Contains(history, "not ended") {
-		t.Errorf("the agent exited without recording its part of the switchover in the history:\n%s", history)
-	}
+	// The running agents save their steps asynchronously. A step of the exited agent would stay unfinished.
+	waitForCondition(t, "all steps in the history have ended", func(context.Context) error {
+		history, err := runBaton(t, l, primary, "history", "last")
+		if strings.Contains(history, "not ended") {
+			return fmt.Errorf("the agent exited without recording its part of the switchover in the history:\n%s", history)
+		}
+		return err
+	})
 	v, err := l.Load.Evaluate(ctx, c.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	if err != nil {
 		t.Fatal(err)
