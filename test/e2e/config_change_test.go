@@ -136,7 +136,7 @@ func TestConfigSet_AppliesToAllNodes(t *testing.T) {
 		}
 		return nil
 	}))
-	// The primary has extended its lease for the restart, and shortens it with a later renewal.
+	// The status reports another duration while the lease is renewed through the store.
 	noError(t, waitStatus(testContext(t), l, "the lease has the duration of version 1", []string{primary}, func(st api.Status) error {
 		if st.Lease.LengthMS != 2000 {
 			return fmt.Errorf("the lease is %+v", st.Lease)
