@@ -9,8 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Stall is a second interruption of writes shortly after a failover or switchover: the new primary
-// had begun to complete writes, but then completed none for a time.
+// Stall is a further interruption of writes shortly before or after a failover or switchover.
 type Stall struct {
 	At     Millis `json:"at_ms"`
 	Took   Millis `json:"took_ms"`
@@ -52,8 +51,12 @@ func (s *Switch) measureOutage(blockage *unfinishedInterruption) {
 	start, unobserved := s.includeBlockage(blockage, start)
 	stopped := start.earliest
 	if !known && s.Kind == KindRolledBack {
-		return // the switchover has not stopped the writes
+		// Clients may have stayed paused after an attempt that was cancelled.
+		s.AbortedAttempts = s.abortedAttemptsBefore(end)
+		s.Took, s.TookAtLeast = totalStallTime(s.AbortedAttempts), len(s.AbortedAttempts) > 0
+		return
 	}
+	s.AbortedAttempts = s.abortedAttemptsBefore(stopped)
 	if s.Serving != nil {
 		writing := s.firstWriteTime(*s.Serving)
 		s.Writing, end = &writing, writing
@@ -135,6 +138,16 @@ func (s Switch) firstWriteTime(serving Millis) Millis {
 // DescribeOutage describes the duration, start and end of the write outage. It returns "" for the
 // first epoch of a cluster.
 func (s Switch) DescribeOutage() string {
+	switch {
+	case len(s.AbortedAttempts) == 0:
+		return s.describeMainOutage()
+	case s.Stopped == nil:
+		return "at least " + s.describeAbortedAttempts()
+	}
+	return s.describeMainOutage() + "; before that, " + s.describeAbortedAttempts()
+}
+
+func (s Switch) describeMainOutage() string {
 	served, last, first := "accepted writes", "the last write on", "the first write on"
 	if s.Service {
 		served, last, first = "served clients", "the end of service on", "the start of service on"
@@ -180,7 +193,7 @@ func (s Switch) formatOutageDuration() string {
 	switch {
 	case s.Kind == KindBootstrap:
 		return ""
-	case s.Stopped == nil:
+	case s.Stopped == nil && len(s.AbortedAttempts) == 0:
 		return "none"
 	}
 	return FormatOutage(s.Took, s.TookMin, s.TookAtLeast)

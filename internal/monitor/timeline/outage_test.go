@@ -161,8 +161,24 @@ func TestOutage_ExcludesAbortedAttemptToStopWrites(t *testing.T) {
 	w.swapRecord(2040, "db1", record(cluster.PhasePromoting), cluster.DrainedAndApplied, "", others)
 	w.recordStep("db2", StepOpenFirewallGate, 2090, 2100, OutcomeOK, "")
 	w.swapRecord(2200, "db1", record(cluster.PhaseSteady), cluster.EpochBegan, "", others)
-	if s := mustMerge(t, w.parts()); !isNear(s.Took, 100) {
-		t.Errorf("the outage is %s, want 100ms", s.Took.Duration())
+	if s := mustMerge(t, w.parts()); !isNear(s.Took, 100) || !strings.Contains(s.DescribeOutage(), "before that, 250 ms in an aborted attempt") {
+		t.Errorf("the outage is %s, want 100ms and the attempt", s.DescribeOutage())
+	}
+}
+
+func TestOutage_OfRolledBackSwitchoverIsItsAbortedAttempts(t *testing.T) {
+	w := newSteadyCluster()
+	others := map[cluster.NodeName]float64{"db2": 1, "db3": 1}
+	w.swapRecord(0, "db1", newRecord(8, cluster.PhaseHandoff, func(r *cluster.Record) { r.Primary, r.Candidate = "db1", "db2" }),
+		cluster.SwitchoverRequested, "", others)
+	w.recordStep("db1", StepSuspendClients, 100, 350, OutcomeFailed, "too slow")
+	w.recordStep("db1", StepSuspendClients, 2000, 2300, OutcomeFailed, "too slow")
+	rollBack := func(r *cluster.Record) { r.Primary, r.Previous, r.Reason = "db1", "db1", cluster.HandoffTimedOut }
+	w.swapRecord(5000, "db1", newRecord(9, cluster.PhasePromoting, rollBack), cluster.HandoffTimedOut, "", others)
+	w.swapRecord(5100, "db1", newRecord(9, cluster.PhaseSteady, rollBack), cluster.EpochBegan, "", others)
+	s := mustMerge(t, w.parts())
+	if got, want := s.DescribeOutage(), "at least 550 ms in 2 aborted attempts to stop the writes on db1"; got != want || s.formatOutageDuration() != ">=550 ms" {
+		t.Errorf("the outage is %q (%s), want %q", got, s.formatOutageDuration(), want)
 	}
 }
 

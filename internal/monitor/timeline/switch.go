@@ -62,6 +62,9 @@ type Switch struct {
 	Stopped *Millis `json:"stopped_ms,omitempty"`
 	Writing *Millis `json:"writing_ms,omitempty"`
 	Stalls  []Stall `json:"stalls,omitempty"`
+	// AbortedAttempts are the periods in which a switchover paused the clients, but did not reach a final
+	// position. They are a part of Took only if the writes did not stop otherwise.
+	AbortedAttempts []Stall `json:"aborted_attempts,omitempty"`
 	// Resumed is how long primaries that failed before the steady phase accepted writes.
 	Resumed Millis `json:"resumed_ms,omitempty"`
 	// Took is the duration of the write outage: from Stopped to Writing (or to the last recorded
