@@ -46,7 +46,7 @@ var importRules = map[string][]string{
 	"api": readModel,
 
 	// The fleet client reads an external etcd only to find the clusters. It uses the API for the rest.
-	"fleet":           slices.Concat(readModel, []string{"api", "coord/pki", "platform/atomicfile", "platform/proc"}),
+	"fleet":           slices.Concat(readModel, []string{"api", "coord/pki", "platform/atomicfile", "platform/proc", "platform/shellquote"}),
 	"fleet/fleettest": slices.Concat(readModel, []string{"api", "coord/pki", "fleet", "platform/testsuite"}),
 	"web":             slices.Concat(readModel, []string{"api", "coord/pki", "fleet"}),
 

@@ -9,6 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/config/installed"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/monitor/reasons"
+	"github.com/baton-db/baton/internal/platform/shellquote"
 )
 
 // listProblems returns the value of ClusterSummary.Problems.
@@ -50,7 +51,7 @@ func (o Observation) placeStep(step api.NextStep) api.NextStep {
 	}
 	needsNode := step.On == "" && !step.IsPlacedByNote
 	if arguments, isBaton := strings.CutPrefix(step.Command, "baton "); isBaton && needsNode && isSocket(o.Agent) {
-		step.Command = "baton " + arguments + " --socket '" + strings.ReplaceAll(o.Agent, "'", `'\''`) + "'"
+		step.Command = "baton " + arguments + " " + shellquote.Join("--socket", o.Agent)
 		return step
 	}
 	if needsNode {

@@ -1,7 +1,6 @@
 package dbhost
 
 import (
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -23,12 +22,5 @@ func TestDescribeLock_SuggestsKillOnlyWithEvidence(t *testing.T) {
 		if got := describeLock("locked", c.holders, 0); got.command != c.command || !strings.Contains(got.detail, c.text) || strings.Contains(got.detail, "secret") {
 			t.Errorf("got %+v, want %q and %q", got, c.text, c.command)
 		}
-	}
-}
-
-func TestFormatShellCommand_KeepsEachWord(t *testing.T) {
-	out, err := exec.CommandContext(t.Context(), "sh", "-c", formatShellCommand("printf", "%s|", "a b", "it's", "$HOME", "", "#")).Output()
-	if string(out) != "a b|it's|$HOME||#|" {
-		t.Errorf("got %q, %v", out, err)
 	}
 }

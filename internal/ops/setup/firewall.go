@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/ops/hostfirewall"
+	"github.com/baton-db/baton/internal/platform/shellquote"
 )
 
 // portsNeededByOtherNodes returns the TCP ports of a node to which the other nodes connect.
@@ -153,19 +153,11 @@ func formatPorts(ports []int) string {
 	return "TCP ports " + strings.Join(numbers, ", ")
 }
 
-var plainWordPattern = regexp.MustCompile(`^[\w@+.,:=/-]+$`)
-
 // formatCommands returns commands as one line for a shell.
 func formatCommands(commands [][]string) string {
 	var lines []string
 	for _, command := range commands {
-		words := slices.Clone(command)
-		for i, word := range words {
-			if !plainWordPattern.MatchString(word) {
-				words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-			}
-		}
-		lines = append(lines, strings.Join(words, " "))
+		lines = append(lines, shellquote.Join(command...))
 	}
 	return strings.Join(lines, " && ")
 }
