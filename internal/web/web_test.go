@@ -41,7 +41,7 @@ func startWithTokens(t *testing.T, snapshot api.Snapshot) (c *apitest.Cluster, a
 	t.Helper()
 	c, at = startSite(t, snapshot, nil)
 	tokens = map[auth.Role]string{}
-	for _, role := range auth.AssignableRoles() {
+	for _, role := range []auth.Role{auth.Viewer, auth.Operator, auth.Administrator} {
 		secret, _, err := c.Server.Tokens.Add(t.Context(), string(role), role, "root", 0)
 		if err != nil {
 			t.Fatal(err)
@@ -151,7 +151,7 @@ func TestPages_EnforceRoles(t *testing.T) {
 		"/v1/lost/6/report": auth.Operator, "/v1/tokens": auth.Administrator,
 	}
 	for path, needed := range needs {
-		for _, has := range append(auth.AssignableRoles(), auth.Anonymous) {
+		for _, has := range []auth.Role{auth.Viewer, auth.Operator, auth.Administrator, auth.Anonymous} {
 			want := http.StatusOK
 			switch {
 			case has.Allows(needed):

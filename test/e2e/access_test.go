@@ -131,7 +131,7 @@ func newToken(t *testing.T, l *lab.Lab, node, name string, role auth.Role) strin
 func testRolesAreEnforced(t *testing.T, l *lab.Lab) {
 	db1, anonymous := agentURL(l, "https", "db1"), anonymousCaller(t, l)
 	callers := map[auth.Role]httpCaller{auth.Anonymous: anonymous}
-	for _, role := range auth.AssignableRoles() {
+	for _, role := range []auth.Role{auth.Viewer, auth.Operator, auth.Administrator} {
 		callers[role] = anonymous.withToken(newToken(t, l, "db1", string(role), role))
 	}
 	for _, route := range []struct {

@@ -41,9 +41,6 @@ func (s *Server) readHistory(ctx context.Context) ([]timeline.Switch, error) {
 	return timeline.GroupByPrimaryChange(parts), nil
 }
 
-// History returns all recorded failovers and switchovers, oldest first.
-func (s *Server) History(ctx context.Context) ([]timeline.Switch, error) { return s.readHistory(ctx) }
-
 func (s *Server) listPrimaryChanges(ctx context.Context) ([]timeline.Switch, error) {
 	all, err := s.readHistory(ctx)
 	return append([]timeline.Switch{}, all...), err // Return an empty slice, so that the JSON is [] and not null.

@@ -27,9 +27,6 @@ const (
 
 var rolesByPrivilege = []Role{Anonymous, Viewer, Operator, Administrator}
 
-// AssignableRoles returns the roles that can be granted to a user.
-func AssignableRoles() []Role { return slices.Clone(rolesByPrivilege[1:]) }
-
 // Allows reports whether r includes the permissions of the role needed.
 func (r Role) Allows(needed Role) bool {
 	need := slices.Index(rolesByPrivilege, needed)
