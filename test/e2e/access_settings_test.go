@@ -112,7 +112,7 @@ func configureAccessAndHooks(t *testing.T, l *lab.Lab) {
 		text, err = yaml.Marshal(c)
 		noError(t, err)
 		noError(t, os.WriteFile(l.ConfigFile(n), text, 0o640))
-		mustRunBaton(t, l, n, "restart")
+		restartAgentWhenIdle(t, l, n)
 	}
 }
 

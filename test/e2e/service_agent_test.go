@@ -92,7 +92,7 @@ health:
 `)
 	}
 	for _, n := range l.Nodes() {
-		mustRunBaton(t, l, n, "restart")
+		restartAgentWhenIdle(t, l, n)
 	}
 	waitSteady(t, l)
 	degraded := currentPrimary(t, l)
