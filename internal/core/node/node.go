@@ -283,6 +283,9 @@ func (n *Node) UpdateServerStatus(s cluster.ServerFact, queryStartedAt cluster.I
 	} else if n.hasExitedSinceRead && s.State == cluster.ServerUp {
 		s.State = cluster.ServerStarting // the repeated status describes a process that is gone
 	}
+	if s.ReadCount == n.Server.ReadCount && (n.hasExitedSinceRead || s.State != cluster.ServerUp) {
+		s.ReadOnly = s.ReadOnly && n.Server.ReadOnly // a step may have made the process writable before it began to exit
+	}
 	n.applyNewerStepEffects(&s, n.readAt) // a failed query repeats the status of the last successful one
 	n.classifyDefaultReplicationChannel(&s)
 	if n.Promise != nil && n.Promise.Incarnation != s.Incarnation && s.State == cluster.ServerUp {

@@ -97,3 +97,12 @@ func TestStaleStatus_GrantsNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestStaleStatus_DoesNotCallExitingServerReadOnlyAgain(t *testing.T) {
+	p := newReplacedPrimary()
+	p.recordStepEffect(stepEffect{at: atSecond(2), step: reconcile.Step{StepKind: reconcile.StepSetWritable}})
+	p.MarkServerGone(cluster.ServerExiting, true)
+	if p.failToReadStatus(atSecond(3)); p.Server.ReadOnly {
+		t.Error("the status from before the promotion has replaced the writable one")
+	}
+}
