@@ -42,6 +42,8 @@ type process struct {
 	stop        context.CancelFunc // has the effect of SIGTERM
 	api         atomic.Pointer[server.Server]
 	listener    atomic.Pointer[listener]
+
+	published cluster.ServerFact // the last status that this process has written to the store; needs the world's lock
 }
 
 func (p *process) start() {

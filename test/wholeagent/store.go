@@ -116,6 +116,7 @@ func (c storeClient) Commit(ctx context.Context, guards []store.RevisionPrecondi
 	failure := c.request(ctx, func() {
 		if at, err = c.keys.Commit(ctx, guards, ops); err == nil {
 			c.p.w.observeStoreWrite(ops)
+			c.p.checkPublishedFact(ops)
 		}
 	})
 	if failure != nil {
