@@ -138,7 +138,7 @@ draft-release:
 	$(if $(wildcard dist/release/baton-$(release_version)-source.tar.gz),,$(error dist/release does not contain VERSION="$(VERSION)". Run make release with the same VERSION first))
 	cd dist/release && sha256sum --check --quiet SHA256SUMS
 	gh release create 'v$(release_version)' --draft --verify-tag $(if $(findstring -,$(VERSION)),--prerelease) \
-		--title 'Baton $(release_version)' --notes 'CHANGELOG.md lists the changes, and docs/upgrade.md the upgrade steps.' dist/release/*
+		--title 'Baton $(release_version)' --notes 'CHANGELOG.md lists the changes, and docs/start/upgrade.md the upgrade steps.' dist/release/*
 
 vulncheck:
 	$(GOVULNCHECK) $(if $(VULNDB),-db '$(VULNDB)') $(PROGRAMS) ./client/...

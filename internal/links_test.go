@@ -85,12 +85,12 @@ func checkPageAndAnchors(t *testing.T, source, page string, anchors ...string) {
 	}
 }
 
-// TestDocs_ListAllEndpointKinds checks that docs/clients.md mentions every kind of endpoint.
+// TestDocs_ListAllEndpointKinds checks that docs/clients/access.md mentions every kind of endpoint.
 func TestDocs_ListAllEndpointKinds(t *testing.T) {
-	table := readWithoutCodeBlocks(t, "../docs/clients.md")
+	table := readWithoutCodeBlocks(t, "../docs/clients/access.md")
 	for _, kind := range config.EndpointKinds() {
 		if !strings.Contains(table, "`"+kind+"`") {
-			t.Errorf("docs/clients.md has no row for %s", kind)
+			t.Errorf("docs/clients/access.md has no row for %s", kind)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 func TestTranslations_MatchEnglishStructure(t *testing.T) {
 	compared := 0
 	for _, page := range docPages(t) {
-		if !strings.HasSuffix(page, ".zh.md") {
+		if englishPage(page) == page {
 			continue
 		}
 		compared++
@@ -30,7 +30,7 @@ func TestTranslations_MatchEnglishStructure(t *testing.T) {
 }
 
 func TestCompareOutlines_DetectsDifferences(t *testing.T) {
-	const page = "../docs/install.md"
+	const page = "../docs/start/install.md"
 	text := readFile(t, page)
 	whole := parseOutline(t, page, text)
 	for name, change := range map[string][2]string{
@@ -38,8 +38,8 @@ func TestCompareOutlines_DetectsDifferences(t *testing.T) {
 		"a missing command":         {"baton setup db3\n", ""},
 		"a missing heading":         {"\n## Upgrade\n", "\n"},
 		"a different heading level": {"\n## Upgrade\n", "\n### Upgrade\n"},
-		"a different link target":   {"(clients.md)", "(guarantees.md)"},
-		"a different link anchor":   {"(operate.md#add-and-remove-nodes)", "(operate.md#backups)"},
+		"a different link target":   {"clients/access.md)", "concepts/guarantees.md)"},
+		"a different link anchor":   {"tasks.md#add-and-remove-nodes)", "tasks.md#backups)"},
 	} {
 		changed := strings.Replace(text, change[0], change[1], 1)
 		if changed == text {
@@ -134,10 +134,9 @@ func normalizeLink(t *testing.T, page, link string) string {
 	if file != "" {
 		target = filepath.Join(filepath.Dir(page), file)
 	}
-	if translated := strings.TrimSuffix(target, ".md") + ".zh.md"; strings.HasSuffix(page, ".zh.md") &&
-		translated != page {
+	if translated := chinesePage(target); englishPage(page) != page && translated != page {
 		if _, err := os.Stat(translated); err == nil {
-			t.Errorf("%s: the link %s should point to the Chinese page %s", page, link, filepath.Base(translated))
+			t.Errorf("%s: the link %s should point to the Chinese page %s", page, link, translated)
 		}
 	}
 
@@ -147,4 +146,16 @@ func normalizeLink(t *testing.T, page, link string) string {
 	return fmt.Sprintf("%s, heading %d", englishPage(target), slices.Index(headingAnchors(t, target), heading))
 }
 
-func englishPage(page string) string { return strings.Replace(page, ".zh.", ".", 1) }
+// englishPage returns the original of a translated page or image. docs/zh has the same folders as
+// docs; other translations have .zh in their name.
+func englishPage(page string) string {
+	return strings.NewReplacer("/docs/zh/", "/docs/", ".zh.", ".").Replace(page)
+}
+
+// chinesePage returns the path that the translation of an English page would have.
+func chinesePage(page string) string {
+	if rest, ok := strings.CutPrefix(page, "../docs/"); ok {
+		return "../docs/zh/" + rest
+	}
+	return strings.TrimSuffix(page, ".md") + ".zh.md"
+}

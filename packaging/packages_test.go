@@ -36,7 +36,7 @@ func TestPackages_HaveExpectedContentsAndVersions(t *testing.T) {
 		`/usr/share/man/man1/baton.1.gz`, `/usr/share/man/man1/baton-switchover.1.gz`, `/usr/share/man/man5/baton.yaml.5.gz`,
 		`/usr/share/bash-completion/completions/baton`, `/usr/share/zsh/.*/_baton`,
 		`/usr/share/fish/vendor_completions.d/baton.fish`,
-		`/usr/share/doc/baton/README.md`, `/usr/share/doc/baton/install.md`, `/usr/share/doc/baton/examples/fast-lan.yaml`,
+		`/usr/share/doc/baton/README.md`, `/usr/share/doc/baton/start/install.md`, `/usr/share/doc/baton/examples/fast-lan.yaml`,
 		`/usr/share/doc/baton/copyright`, `/usr/share/doc/baton/third-party-licenses.gz`,
 	)
 	if more := regexp.MustCompile(`(?m)/etc/baton/.+$`).FindString(inDeb + inRPM); more != "" {

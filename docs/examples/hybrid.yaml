@@ -1,6 +1,6 @@
 # Two data centres and a cloud. Each data centre has its own VIPs, and the cloud has a secondary
 # private address. Clients connect to db.example.org, which points to the address of the primary's
-# site. A failover within a data centre moves only the VIP (docs/sites.md).
+# site. A failover within a data centre moves only the VIP (docs/scale/sites.md).
 node: a1
 cluster: orders
 sites: [a, b, cloud]

@@ -1,7 +1,7 @@
 # Two data centres and a witness in the cloud. If a whole site is lost, Baton fails over to
 # the other site without losing acknowledged writes: the witness completes the quorum, and the
 # other site has received every acknowledged write. If the primary's own site still has an
-# eligible replica, Baton promotes that replica instead (docs/sites.md).
+# eligible replica, Baton promotes that replica instead (docs/scale/sites.md).
 node: a1
 cluster: orders
 # For round trips of up to 50 ms between the sites. `baton doctor` measures yours.

@@ -50,7 +50,7 @@ var manualRemedies = map[cluster.Reason]string{
 	cluster.CheckUnknown:            "repair Prometheus or the query of the check",
 	cluster.NotRealtime:             "run the agent with Baton's systemd unit, or set realtime: false",
 	cluster.LeaseRenewalLate:        "if this recurs, find what stalls the host, or use a longer lease",
-	cluster.CannotHostWitness:       "fix the cause in the message (docs/two-hosts.md)",
+	cluster.CannotHostWitness:       "fix the cause in the message (docs/start/two-hosts.md)",
 	cluster.VotesShareHost:          "move the primary to the other host, or the witness to a third host",
 	cluster.AwaitingNodes:           "start the agent and the server on the listed nodes",
 	cluster.NodesLost:               "readmit each lost node that has returned, and replace the others",
@@ -75,7 +75,7 @@ var manualRemedies = map[cluster.Reason]string{
 	cluster.PrimaryIsNeverPromote:  "remove never: true, or restore a node that can take over",
 	cluster.ServerFilesDiffer:      "mount the host's directories in the container at the same paths",
 	cluster.ReplicationTLS:         "give every server a certificate that the CA has signed for its address",
-	cluster.GTIDsDisabled:          "enable GTIDs online on all servers (docs/adoption.md); if my.cnf has lost Baton's options, restore them, restart, and reclone the replicas",
+	cluster.GTIDsDisabled:          "enable GTIDs online on all servers (docs/start/adoption.md); if my.cnf has lost Baton's options, restore them, restart, and reclone the replicas",
 	cluster.ClonedServer:           "give the server its own server_id and server_uuid",
 	cluster.OlderServer:            "upgrade that server",
 	cluster.RejectedNewerServer:    "upgrade the other servers",
@@ -134,7 +134,7 @@ var manualRemedies = map[cluster.Reason]string{
 	cluster.ReplicationStopped:        "fix what keeps the replica from connecting; Baton keeps trying",
 	cluster.ReplicaBroken:             "fix the cause in the error message",
 	cluster.Diverged:                  rejoinManually,
-	cluster.DataDiffers:               "decide which server's data is right, and repair the other (docs/verify.md)",
+	cluster.DataDiffers:               "decide which server's data is right, and repair the other (docs/operate/verify.md)",
 	cluster.HistoryChanged:            rejoinManually,
 	cluster.RejectedOnHold:            rejoinManually,
 	cluster.RecoveryTruncatedBinlog:   "apply the changes that you want to keep, and move the report's directory",
@@ -159,6 +159,6 @@ var manualRemedies = map[cluster.Reason]string{
 const (
 	fixFindings    = "correct the settings that the configuration check reports"
 	restoreReplica = "restore a replica, so that it acknowledges commits"
-	rejoinManually = "choose how to rejoin the affected nodes (docs/recover.md)"
+	rejoinManually = "choose how to rejoin the affected nodes (docs/operate/recover.md)"
 	killSession    = "find the session that holds the lock, and end it with KILL"
 )

@@ -71,7 +71,7 @@ func planRejoinStep(s Snapshot, n NodeStatus) (*NextStep, *decide.RejoinPlan) {
 	case forced.Refusal == nil:
 		return new(newStep(StepRepair, "baton rejoin %s --reclone --force", n.Name).withNote("replaces its data; meanwhile, only the primary has the newest writes")), &forced
 	case reclone.NeedsBackup():
-		return new(manualStep("restore a backup of the primary (docs/mysql-5.7.md)").onHost(n.Name)), nil
+		return new(manualStep("restore a backup of the primary (docs/start/mysql-5.7.md)").onHost(n.Name)), nil
 	case s.Record.Phase != cluster.PhaseSteady:
 		return new(previewRejoinStep(n.Name)), nil
 	}

@@ -54,7 +54,7 @@ keepalived without removing the VIP, makes the other servers read-only, sets up 
 host, and restarts the agents in active mode.
 
 Stop any other failover manager yourself, after a successful --dry-run. After an
-interruption, clients keep writing; run the command again. See docs/migration.md.
+interruption, clients keep writing; run the command again. See docs/start/migration.md.
 
 The exit code is 3 if a check fails, 7 if the data differs, and 8 if it was not compared.`,
 		Example: "  baton adopt --dry-run\n  baton adopt",
@@ -138,7 +138,7 @@ func (e *Env) compareBeforeAdoption(ctx context.Context, c *api.Client, replicas
 		err = errors.Join(err, e.printResult(v, func(b *strings.Builder) { printVerification(b, v) }))
 	}
 	if err != nil {
-		err = fmt.Errorf("%w. Nothing was changed: repair the tables (docs/adoption.md#if-the-data-differs), or omit them with --exclude", err)
+		err = fmt.Errorf("%w. Nothing was changed: repair the tables (docs/start/adoption.md#if-the-data-differs), or omit them with --exclude", err)
 	}
 	return v, err
 }

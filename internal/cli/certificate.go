@@ -65,7 +65,7 @@ the command again when the node is back. If its agent cannot start because the c
 has expired, use --dir: it renews the *.crt files below a directory without any agent,
 such as /etc/baton/tls or a copy of its certificates.
 
-Certificates from your own CA are not renewed: see docs/security.md.`,
+Certificates from your own CA are not renewed: see docs/operate/security.md.`,
 		Example: `  baton certificate renew --dry-run
   baton certificate renew --authority /media/key/baton-shop/ca
   baton certificate renew --add-name db.example.com

@@ -27,7 +27,7 @@ vrrp_script of keepalived, so that Baton decides which node has the VIP. See als
 passes and 1 if it fails. Any other code means that the agent is not running or did not
 respond within --timeout. One line of output gives the reason.
 
-Every node serves the same checks over HTTP (docs/monitoring.md). With --socket the
+Every node serves the same checks over HTTP (docs/operate/monitoring.md). With --socket the
 configuration is not read, which is faster.
 
 In a service cluster, use the names active and standby for primary and replica.`
@@ -47,7 +47,7 @@ replication lag must also be within the limit.`, "  baton check replica\n  baton
 func newCheckThrottleCommand(e *Env) *cobra.Command {
 	var lag time.Duration
 	cmd := newHealthCheckCommand(e, "throttle", "Check whether a batch job may continue", `Succeeds if a primary is serving and no replica lags by more than the limit. Delayed
-replicas, nodes in maintenance and failed nodes are ignored (docs/load.md).`,
+replicas, nodes in maintenance and failed nodes are ignored (docs/operate/load.md).`,
 		"  until baton check throttle --lag 5s; do sleep 1; done", func() string { return addLagLimitToURL("/throttle", lag) })
 	cmd.Flags().DurationVar(&lag, "lag", 0, "maximum replication lag (default: 2s, or two heartbeat intervals if that is longer)")
 	return cmd

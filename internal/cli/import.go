@@ -51,7 +51,7 @@ tool, for example by failing over automatically, confirm that with --accept-chan
 
 Nothing is overwritten. With --out, passwords are written to files in the same
 directory that only their owner can read; without it they are not written.
-docs/migration.md describes the next steps.`,
+docs/start/migration.md describes the next steps.`,
 		Example: `  baton import --live 10.77.0.11 --user admin --cluster shop --out shop.yaml
   baton import /etc/mha/app1.cnf /etc/masterha_default.cnf --flavor mysql --out shop.yaml
   baton import orchestrator.conf.json keepalived.conf --cluster shop --flavor mysql \

@@ -42,14 +42,14 @@ database server, and the SQL for the database accounts. It contacts no server an
 installs nothing. ` + "`baton setup`" + ` then installs these files on each host.
 
 With --service the nodes run a service such as HAProxy or nginx instead of a database
-(docs/services.md). The first --data node has the highest priority.
+(docs/services/setup.md). The first --data node has the highest priority.
 
 Two --data nodes need a third vote: a --witness on any third machine, an external --etcd,
 or --witness-on one of the two hosts. Without these flags, the command shows which
-failures each choice survives (docs/two-hosts.md).
+failures each choice survives (docs/start/two-hosts.md).
 
 With --instance N the cluster can share its hosts with other clusters
-(docs/multiple-clusters.md). Its agents use the ports 7480+10N and 7481+10N. Its database
+(docs/scale/multiple-clusters.md). Its agents use the ports 7480+10N and 7481+10N. Its database
 servers use the port 3306+N, their own socket and the unit mariadb@NAME; with
 --server-unit mariadb, mysql or mysqld they keep their default port and socket.
 
@@ -60,7 +60,7 @@ reaches this port can read the status. ` + "`baton ui`" + ` prints a login link.
 With --from it uses an existing configuration, such as one from ` + "`baton import`" + `, and
 generates the missing parts.
 
-The CA key (ca/ca.key) is needed later to add a node (docs/operate.md) or to renew
+The CA key (ca/ca.key) is needed later to add a node (docs/operate/tasks.md) or to renew
 the certificates. Keep it in a safe place, not on the nodes.`,
 		Example: `  baton init --cluster shop --data db1=10.77.0.11 --data db2=10.77.0.12 \
     --witness w1=10.77.0.20 --address 10.77.0.50@eth0 --ui

@@ -189,7 +189,7 @@ func (e *Env) joinWaitReason(ctx context.Context, c *api.Client, n cluster.NodeN
 	case row.Held != "" && row.ReplError == "" && isHoldTemporary(ctx, c, n):
 		return "the server's existing channel has to apply a new transaction", nil
 	case row.Held != "":
-		return "", exitErrorf(exitFailed, "%s has joined the cluster but is not replicating: %s (docs/recover.md)", n, StripControlChars(row.Held))
+		return "", exitErrorf(exitFailed, "%s has joined the cluster but is not replicating: %s (docs/operate/recover.md)", n, StripControlChars(row.Held))
 	case row.ReplError != "":
 		return "replication does not work yet: " + row.ReplError, nil
 	case st.Phase != cluster.PhaseSteady || state != cluster.ReplicaStateHealthy || row.Behind == nil:

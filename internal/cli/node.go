@@ -313,7 +313,7 @@ func (e *Env) removeNode(ctx context.Context, c *api.Client, n cluster.NodeName,
 		case err == nil && state.Removed:
 			return e.printResult(state, func(b *strings.Builder) {
 				fmt.Fprintf(b, "%s was removed from the cluster. If %s has no other cluster, uninstall Baton there with:\n\n  NEEDRESTART_SUSPEND=1 apt-get purge baton\n\n"+
-					"That command deletes all clusters of a host. To delete only one, see docs/multiple-clusters.md.\n%s\n", n, address, left)
+					"That command deletes all clusters of a host. To delete only one, see docs/scale/multiple-clusters.md.\n%s\n", n, address, left)
 			})
 		case err == nil:
 			lastStep = state.WaitingFor

@@ -99,7 +99,7 @@ its promise (its report of its final GTID position) still counts in an election,
 leaves the ack set (the semi-sync replicas) if it stops responding.
 
 If the node's host also runs the witness, the witness moves to the other host, and the
-command waits for that (docs/two-hosts.md).
+command waits for that (docs/start/two-hosts.md).
 
 With --for, the maintenance ends by itself, and Baton then starts the node's server.
 Repeat the command to replace the expiry, or to remove it.

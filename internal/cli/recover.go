@@ -45,7 +45,7 @@ clients, the recovery is suspended: --cancel returns to the old cluster, and --c
 fences the lost nodes and gives up their newer writes.
 
 Lost nodes that return later are fenced; bring each one back with
-` + "`baton node readmit`" + `. See docs/site-recovery.md.`,
+` + "`baton node readmit`" + `. See docs/scale/site-recovery.md.`,
 		Example: `  baton recover --lost-site idc1 --dry-run
   baton recover --lost-site idc1
   baton recover --lost a1,a2 --confirm a1,a2 --why "fire in idc1"

@@ -48,13 +48,13 @@ firewalld or ufw blocks the other nodes, it prints the rules to add; it adds the
 with --open-firewall.
 
 A witness needs no root. For another user, it installs the files in ~/.baton/CLUSTER, starts
-the agent, and adds a cron job that starts it after a reboot (docs/two-hosts.md).
+the agent, and adds a cron job that starts it after a reboot (docs/start/two-hosts.md).
 
 For a service, it only installs the files, tests the running service, and starts the
 agent. It does not configure, start or stop the service.
 
 A cluster from ` + "`baton init --instance`" + `, and any further cluster on this host, is installed
-in /etc/baton/NAME and run by the unit baton@NAME (docs/multiple-clusters.md).
+in /etc/baton/NAME and run by the unit baton@NAME (docs/scale/multiple-clusters.md).
 
 All blocking problems are reported before anything is changed, and completed steps are
 not repeated. It connects to the server as its administrator, with the mariadb or mysql

@@ -144,7 +144,7 @@ func verificationError(v api.Verification) error {
 	case v.Outcome == cluster.DataEqual, v.Outcome == cluster.DataSampleEqual:
 		return nil
 	case v.Outcome == cluster.DataDifferent:
-		return exitErrorf(exitDataDiffers, "the data of %s differs; Baton repairs nothing by itself, see docs/verify.md", api.JoinNames(nodes))
+		return exitErrorf(exitDataDiffers, "the data of %s differs; Baton repairs nothing by itself, see docs/operate/verify.md", api.JoinNames(nodes))
 	case len(nodes) == 0:
 		return exitErrorf(exitNotCompared, "the cluster has no replica to compare")
 	}

@@ -149,7 +149,7 @@ Baton reads one YAML file, ` + "`/etc/baton/baton.yaml`" + `. The files of all n
 For common setups, see the files in ` + "`docs/examples`. `baton config check`" + ` validates the file, the host, and the
 database servers or the service, and changes nothing. ` + "`baton config show`" + ` prints every effective value and its source.
 
-` + "`baton config set`" + ` and ` + "`baton config edit`" + ` change [cluster-wide settings](../operate.md#cluster-wide-settings)
+` + "`baton config set`" + ` and ` + "`baton config edit`" + ` change [cluster-wide settings](../operate/tasks.md#cluster-wide-settings)
 on all nodes at once. These settings are the keys marked *same*, and the numeric and on/off values among the other keys.
 They exclude paths, commands, and the keys under ` + "`node`, `cluster`, `mode`, `data_dir`, `run_dir`, `store`, `tls`, `server`, `http`" + `,
 ` + "`dns`" + ` and ` + "`log`" + `. After the first such change, Baton ignores the file's values for the keys marked *same*.
@@ -202,6 +202,6 @@ Baton enforces these constraints:
 The probe interval is adaptive. It is *normal* while a health check succeeds, *suspect* after the first failure, and
 *critical* from the second failure until the check has recovered.
 
-To change the lease, passwords or certificates of a running cluster, see [Change the configuration](../operate.md#change-the-configuration).
+To change the lease, passwords or certificates of a running cluster, see [Change the configuration](../operate/tasks.md#change-the-configuration).
 `
 }

@@ -84,7 +84,7 @@ func TestDocs_EndpointExamplesAreValid(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pages = append(pages, "../../docs/monitoring.md")
+	pages = append(pages, "../../docs/operate/monitoring.md")
 	var guide string
 	for _, page := range pages {
 		text, err := os.ReadFile(page)

@@ -42,7 +42,7 @@ func notifyKeys() []Key {
 		newKey("notify.hold", Duration).withDefault("5s").withRange("0s", "10m").
 			withDoc("How long a problem must persist, or stay resolved, before a notification is sent. This suppresses conditions that appear and clear during a failover or switchover. Failovers and switchovers themselves are reported immediately."),
 		newKey("notify.targets", BlockList).
-			withDoc("The recipients of notifications. They are notified when a problem appears or clears on a node or in the cluster, and when a failover or switchover starts and ends (docs/monitoring.md). One node sends the notifications, and no operation waits for their delivery."),
+			withDoc("The recipients of notifications. They are notified when a problem appears or clears on a node or in the cluster, and when a failover or switchover starts and ends (docs/operate/monitoring.md). One node sends the notifications, and no operation waits for their delivery."),
 		newKey("notify.targets[].name", Text).asRequiredWithHint("give the target a name").withExample("dba-chat").asListEntryName("a", "target").
 			withDoc("The target's name in the log and for `baton notify test`."),
 		newChoiceKey("notify.targets[].kind", "target kind", "webhook", "slack", "dingtalk", "feishu", "wecom",

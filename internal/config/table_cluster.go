@@ -47,7 +47,7 @@ func nodeKeys() []Key {
 		newKey("nodes[].follows", Text).sameOnAllNodes().asAddedInLaterRelease().asReloadable().withExample("b1").
 			withDoc("The replica that this node replicates from, instead of the primary. While that replica is unavailable, this node replicates from the primary. Needs never: true. The node then does not acknowledge commits."),
 		newKey("nodes[].host", Text).sameOnAllNodes().asAddedInLaterRelease().withExample("db2").
-			withDoc("For a witness without a machine of its own, instead of address and site: the data node whose agent runs the witness. The witness uses store.peer_port + 5 and peer.port + 5. If its host is lost, writes stop until an operator runs `baton recover` (docs/two-hosts.md)."),
+			withDoc("For a witness without a machine of its own, instead of address and site: the data node whose agent runs the witness. The witness uses store.peer_port + 5 and peer.port + 5. If its host is lost, writes stop until an operator runs `baton recover` (docs/start/two-hosts.md)."),
 		newKey("nodes[].server", Override).withDoc("Overrides of the keys in server: for this node.").withExample("{port: 3307}"),
 		newKey("sites", StringList).sameOnAllNodes().asReloadable().withExample("[a, b, cloud]").withUniqueValues("list each site only once").
 			withDoc("The sites in order of preference, nearest first. Needed only if nodes have a site."),

@@ -7,14 +7,14 @@ import (
 )
 
 // twoHostRemedy names the three choices for a configuration file that lists only two nodes.
-const twoHostRemedy = "choose one of three options (docs/two-hosts.md): (1) a witness on any third machine: - {name: w1, role: witness, address: …}; " +
+const twoHostRemedy = "choose one of three options (docs/start/two-hosts.md): (1) a witness on any third machine: - {name: w1, role: witness, address: …}; " +
 	"(2) an external etcd: store.endpoints; (3) a witness on one of the two hosts: - {name: witness, role: witness, host: …}"
 
 // DescribeTwoHostChoices lists the flags that give two data nodes a quorum, and the failures that
 // each choice survives. standby is the node whose host should run the witness in the third choice.
 func DescribeTwoHostChoices(standby cluster.NodeName, isService bool) string {
 	terms := cluster.TerminologyFor(isService)
-	return fmt.Sprintf(`Two hosts cannot distinguish a failed host from a broken link. Add one of these flags (docs/two-hosts.md):
+	return fmt.Sprintf(`Two hosts cannot distinguish a failed host from a broken link. Add one of these flags (docs/start/two-hosts.md):
 
   1. --witness w1=ADDRESS (recommended)
      A witness on any third machine. It needs neither root nor nftables.

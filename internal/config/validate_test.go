@@ -106,7 +106,7 @@ func TestParse_ReportsFindingForEachInvalidSetting(t *testing.T) {
 		"invalid cluster name": {"cluster: shop", "cluster: Shop.1",
 			[]string{"baton.yaml:2: cluster: \"Shop.1\" is not a valid cluster name; use at most 32 lower-case letters, digits and dashes"}},
 		"two voters": {"  - {name: w1, role: witness, address: 10.77.0.20}\n", "",
-			[]string{"baton.yaml:3: nodes: two voters have no quorum when one is lost; choose one of three options (docs/two-hosts.md): (1) a witness on any third machine: - {name: w1, role: witness, address: …}; (2) an external etcd: store.endpoints; (3) a witness on one of the two hosts: - {name: witness, role: witness, host: …}"}},
+			[]string{"baton.yaml:3: nodes: two voters have no quorum when one is lost; choose one of three options (docs/start/two-hosts.md): (1) a witness on any third machine: - {name: w1, role: witness, address: …}; (2) an external etcd: store.endpoints; (3) a witness on one of the two hosts: - {name: witness, role: witness, host: …}"}},
 		"one server and two witnesses": {"{name: db2, ", "{name: db2, role: witness, ",
 			[]string{"baton.yaml:3: nodes: only 1 of 3 nodes have a database server, so no failover is possible; set role: data on at least two of them"}},
 		"an even number of voters": {"server: &server",

@@ -22,7 +22,7 @@ import (
 
 const countWritesSQL = "SELECT COUNT(*) FROM app.writes"
 
-// TestBackup_KeepsApplierStopped runs the commands of docs/operate.md, "Backups", on db3 while
+// TestBackup_KeepsApplierStopped runs the commands of docs/operate/tasks.md, "Backups", on db3 while
 // clients write.
 func TestBackup_KeepsApplierStopped(t *testing.T) {
 	t.Parallel()

@@ -138,7 +138,7 @@ func testPrometheusDiscoversAgents(t *testing.T, c fleetConsole) {
 	if _, err := exec.LookPath("prometheus"); err != nil {
 		t.Skip("NOT TESTED: prometheus is not installed (Debian: apt-get install prometheus)")
 	}
-	page, err := os.ReadFile("../../docs/fleet.md")
+	page, err := os.ReadFile("../../docs/scale/fleet.md")
 	noError(t, err)
 	_, job, _ := strings.Cut(string(page), "scrape_configs:")
 	job, _, _ = strings.Cut(job, "```")

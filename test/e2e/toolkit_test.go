@@ -18,7 +18,7 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestPerconaToolkit_SurvivesSwitchoverAndFailover runs the commands of docs/load.md: sysbench, pt-heartbeat and
+// TestPerconaToolkit_SurvivesSwitchoverAndFailover runs the commands of docs/operate/load.md: sysbench, pt-heartbeat and
 // pt-online-schema-change through a switchover and a failover, and then pt-table-checksum.
 func TestPerconaToolkit_SurvivesSwitchoverAndFailover(t *testing.T) {
 	t.Parallel()

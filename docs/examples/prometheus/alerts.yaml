@@ -103,7 +103,7 @@ groups:
         annotations:
           summary: No failover is possible in {{ $labels.cluster }}
           description: No node would take over if the host that serves clients failed now. Run `baton status` to see the reason.
-          runbook_url: https://github.com/baton-db/baton/blob/main/docs/readiness.md#reasons
+          runbook_url: https://github.com/baton-db/baton/blob/main/docs/concepts/readiness.md#reasons
 
       # Asynchronous replication is a choice in the configuration, so it raises no alert.
       - alert: BatonFailoverAtRisk

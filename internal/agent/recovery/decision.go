@@ -57,7 +57,7 @@ func (m *Manager) decide(ctx context.Context, q api.RecoveryRequest) (api.Recove
 	result.State, result.WaitingFor = api.RecoveryRunning, "fencing the lost nodes"
 	if q.Decision == api.CancelRecovery {
 		if why := m.findObstaclesToCancelling(ctx, j); len(why) > 0 {
-			return api.Recovery{}, newConflictError("see docs/site-recovery.md", "the recovery cannot be cancelled, and nothing was changed:\n  %s", strings.Join(why, "\n  "))
+			return api.Recovery{}, newConflictError("see docs/scale/site-recovery.md", "the recovery cannot be cancelled, and nothing was changed:\n  %s", strings.Join(why, "\n  "))
 		}
 		result.State, result.WaitingFor = api.RecoveryCancelled, ""
 	}

@@ -167,7 +167,7 @@ func checkStore(ctx context.Context, c *config.Config, s Store) []string {
 	defer cancel()
 	switch former, err := s.FormerEndpoints(ctx); {
 	case err != nil:
-		return []string{fmt.Sprintf("the external store has no quorum or does not respond to %s: restore etcd first (docs/site-recovery.md)", c.Node)}
+		return []string{fmt.Sprintf("the external store has no quorum or does not respond to %s: restore etcd first (docs/scale/site-recovery.md)", c.Node)}
 	case len(former) > 0:
 		return []string{fmt.Sprintf("store.endpoints of %s lists %s, which etcd no longer has as members and which could return with the old data: remove them and restart the agent",
 			c.Node, strings.Join(former, ", "))}

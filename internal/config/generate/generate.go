@@ -397,12 +397,12 @@ func (p *outputPlan) describeOutput() GeneratedFiles {
 			strings.Join(nodeDirs(b.Dir, p.opts.machines()), ", ")),
 		"On every host, run `baton setup DIRECTORY`. It installs the files in " + configDir + ", " + serverStep + " and starts the agent; --dry-run shows what it would do.",
 		"When all agents are running, the cluster starts automatically: see `" + baton + " status`. With mode: observe, it only monitors.",
-		fmt.Sprintf("Store %s in a safe place: it is needed only to add nodes and to renew certificates (docs/security.md).",
+		fmt.Sprintf("Store %s in a safe place: it is needed only to add nodes and to renew certificates (docs/operate/security.md).",
 			filepath.Join(b.Dir, "ca", "ca.key")),
 	}
 	if i := slices.IndexFunc(p.opts.Nodes, config.Node.IsHosted); i >= 0 {
 		b.NextSteps = append(b.NextSteps, fmt.Sprintf("The host of %s also runs the witness. If that host is lost, power it off and run "+
-			"`%s recover --lost %[1]s` on the other host (docs/two-hosts.md).", p.opts.Nodes[i].Host, baton))
+			"`%s recover --lost %[1]s` on the other host (docs/start/two-hosts.md).", p.opts.Nodes[i].Host, baton))
 	}
 	if p.opts.WebUI {
 		b.NextSteps = append(b.NextSteps, "To open the web UI, run `"+baton+" ui` on any node. It prints the URL and a login link.")

@@ -235,7 +235,7 @@ func TestInit_RejectsInvalidInput(t *testing.T) {
 				"init: " + full + "/db1 already exists and would be overwritten; choose another directory, or move it away",
 				"addresses[0].interface: is missing; specify the interface that binds the VIP, such as interface: eth0",
 				"nodes[1].name: \"DB2\" is not a valid name for a node; use at most 32 lower-case letters, digits and dashes",
-				"nodes: two voters have no quorum when one is lost; choose one of three options (docs/two-hosts.md): (1) a witness on any third machine: - {name: w1, role: witness, address: …}; (2) an external etcd: store.endpoints; (3) a witness on one of the two hosts: - {name: witness, role: witness, host: …}",
+				"nodes: two voters have no quorum when one is lost; choose one of three options (docs/start/two-hosts.md): (1) a witness on any third machine: - {name: w1, role: witness, address: …}; (2) an external etcd: store.endpoints; (3) a witness on one of the two hosts: - {name: witness, role: witness, host: …}",
 			},
 		},
 		"no nodes": {

@@ -96,6 +96,6 @@ func (o *Options) applyInstancePorts() config.Findings {
 // describeInstanceServerSetup returns the instruction that tells the operator how to create the
 // database servers of a cluster generated with --instance.
 func (o Options) describeInstanceServerSetup() string {
-	return fmt.Sprintf("On every data node, start the server %s with port = %d, socket = %s and its own datadir and pid_file in the option group [mysqld%s] (docs/multiple-clusters.md).",
+	return fmt.Sprintf("On every data node, start the server %s with port = %d, socket = %s and its own datadir and pid_file in the option group [mysqld%s] (docs/scale/multiple-clusters.md).",
 		o.ServerUnit, o.instanceServerPort(), o.instanceSocket(), o.optionGroupSuffix())
 }

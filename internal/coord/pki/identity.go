@@ -195,7 +195,7 @@ func checkCACert(f Files, ca *x509.Certificate, now time.Time) error {
 func checkValidityPeriod(file string, cert *x509.Certificate, now time.Time) error {
 	switch {
 	case now.After(cert.NotAfter):
-		return fmt.Errorf("%s expired on %s: renew it with `baton certificate renew` (docs/security.md)", file, formatDate(cert.NotAfter))
+		return fmt.Errorf("%s expired on %s: renew it with `baton certificate renew` (docs/operate/security.md)", file, formatDate(cert.NotAfter))
 	case now.Before(cert.NotBefore):
 		return fmt.Errorf("%s is valid from %s, but the time on this host is %s: correct this host's clock", file,
 			formatTimestamp(cert.NotBefore), formatTimestamp(now))

@@ -20,8 +20,8 @@ type Isolation struct {
 
 // The remedies for an isolated server.
 const (
-	SharedNetworkRemedy = "run Baton as root on the host, and the server on the host or with host networking: replace `ports:` with `network_mode: host`, or `-p` with `--network host` (docs/containers.md)"
-	SharedFilesRemedy   = "run Baton as root on the host, and give the server the host's files at the same paths (docs/containers.md)"
+	SharedNetworkRemedy = "run Baton as root on the host, and the server on the host or with host networking: replace `ports:` with `network_mode: host`, or `-p` with `--network host` (docs/start/containers.md)"
+	SharedFilesRemedy   = "run Baton as root on the host, and give the server the host's files at the same paths (docs/start/containers.md)"
 )
 
 // DescribeFiles describes the files that the server and the agent do not share, or returns "".

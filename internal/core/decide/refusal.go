@@ -48,7 +48,7 @@ func describeRejectedRequestedNode(requested cluster.NodeName, choice candidate.
 func rejectionRemedy(why cluster.Reason, n cluster.NodeName) *cluster.Message {
 	other := cluster.NewMessage("remedy-other-node", "name another node, or omit --to")
 	if why.IsAboutDifferentData() {
-		return cluster.NewMessage("remedy-data-differs", "Repair it first (docs/verify.md), accept its data with `baton switchover --to %s --force`, or %s", n, other)
+		return cluster.NewMessage("remedy-data-differs", "Repair it first (docs/operate/verify.md), accept its data with `baton switchover --to %s --force`, or %s", n, other)
 	}
 	switch why {
 	case cluster.RejectedOnHold:

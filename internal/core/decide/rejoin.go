@@ -157,7 +157,7 @@ func (w World) hasOnlyOwnProbeWrites(f cluster.Fact) bool {
 func (w World) whyRewindRefused(q cluster.Request, f cluster.Fact, now cluster.Instant) *cluster.Message {
 	remedy := cluster.NewMessage("remedy-reclone", "reclone %s instead: baton rejoin %s --reclone", q.Node, q.Node)
 	if flavor.IsMySQL57(f.Server.Version) {
-		remedy = cluster.NewMessage("remedy-restore", "restore %s from a backup of the primary instead (docs/mysql-5.7.md)", q.Node)
+		remedy = cluster.NewMessage("remedy-restore", "restore %s from a backup of the primary instead (docs/start/mysql-5.7.md)", q.Node)
 	}
 	switch {
 	case w.whyRecloneRequired(q.Node) != "":

@@ -25,4 +25,4 @@ func IsMySQL80Before8026(version string) bool {
 // NoCloneOnMySQL57 tells the operator why Baton cannot copy data from or to MySQL 5.7, and what to do
 // instead.
 const NoCloneOnMySQL57 = "MySQL 5.7 cannot be cloned: restore the server from a backup of the primary instead, " +
-	"with XtraBackup or mysqldump (docs/mysql-5.7.md)"
+	"with XtraBackup or mysqldump (docs/start/mysql-5.7.md)"

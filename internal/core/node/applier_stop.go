@@ -24,7 +24,7 @@ const (
 )
 
 // applierStopTracker detects that an operator or a backup program has stopped the applier, and
-// decides how long it stays stopped. See docs/operate.md, "Backups".
+// decides how long it stays stopped. See docs/operate/tasks.md, "Backups".
 type applierStopTracker struct {
 	state            applierState
 	incarnation      string // the server process that state describes

@@ -101,13 +101,13 @@ func (all Servers) checkServer(s Server) (found []Problem) {
 	}
 	for _, what := range all.describeUnknownReplicas(s) {
 		found = append(found, s.problem(what+", and that will not follow a failover",
-			"make it a node, or connect it to the VIP with GTID positioning (docs/outside-replication.md)").asWarningIf(true))
+			"make it a node, or connect it to the VIP with GTID positioning (docs/operate/outside-replication.md)").asWarningIf(true))
 	}
 	for _, c := range s.Channels {
 		switch source := all.SourceOf(c); {
 		case source == nil:
 			found = append(found, s.problem(describeUnknownSource(c),
-				"make that server a node, or keep it as an external source in a named channel (docs/outside-replication.md)").asWarningIf(c.Name != ""))
+				"make that server a node, or keep it as an external source in a named channel (docs/operate/outside-replication.md)").asWarningIf(c.Name != ""))
 		case c.Name != "":
 			found = append(found, s.problem(fmt.Sprintf("it replicates from %s in the named channel %q", source.Name, c.Name), "use the default channel instead"))
 		case c.DelaySeconds > 0:

@@ -36,7 +36,7 @@ func FindBackupTool(ctx context.Context, c container.Ref, start func(*exec.Cmd) 
 		return t, err
 	}
 	const remedy = "install the package mariadb-backup in the same version as the server, " +
-		"because a newer one upgrades and restarts the server (docs/install.md#install-mariadb)"
+		"because a newer one upgrades and restarts the server (docs/start/install.md#install-mariadb)"
 	t := BackupTool{StartCommand: start}
 	var err error
 	for _, name := range []string{"mariadb-backup", "mariabackup"} {

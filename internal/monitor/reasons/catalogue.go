@@ -3,7 +3,7 @@
 //
 // It makes no decisions and does no I/O. Invariant: every cluster.Reason has exactly one entry, and
 // that entry is correct everywhere the reason is shown. The files *_zh.go have the same texts in
-// Chinese. docs/reference/reasons.md and docs/reference/reasons.zh.md are generated from the
+// Chinese. docs/reference/reasons.md and docs/zh/reference/reasons.md are generated from the
 // catalogue.
 package reasons
 

@@ -26,7 +26,7 @@ var docPages = []docPage{
 		"## Problems that need an operator\n\n| symptom | severity | reason |",
 		"**%s** (%s)\n\n- *Evidence:* %s\n- *What Baton does:* %s\n- *Remedy:* %s\n", "(no reason)",
 		"In a service cluster:", [4]string{"**%s**", "*Evidence:* %s", "*What Baton does:* %s", "*Remedy:* %s"}},
-	{"zh", "../../../docs/reference/reasons.zh.md", documentHeadZH,
+	{"zh", "../../../docs/zh/reference/reasons.md", documentHeadZH,
 		"## 需要你处理的问题\n\n| 现象 | 紧急程度 | 原因 |",
 		"**%s**（%s）\n\n- *依据*：%s\n- *Baton 的处理*：%s\n- *你要做的*：%s\n", "（没有原因）",
 		"在服务集群中：", [4]string{"**%s**", "*依据*：%s", "*Baton 的处理*：%s", "*你要做的*：%s"}},
@@ -129,11 +129,11 @@ const documentHead = `# Reason reference: meanings and remedies
 
 ` + generatedNotice + `
 
-[中文](reasons.zh.md)
+[中文](../zh/reference/reasons.md)
 
 Every decision of Baton, including a decision not to act, has a reason code. The same code appears in the log, the metrics,
 ` + "`baton status`, `baton history`" + ` and here: search this page for it.
-A [service cluster](../services.md) uses the same codes: read *active node* for primary, *standby node* for replica, and *service* for server.
+A [service cluster](../services/setup.md) uses the same codes: read *active node* for primary, *standby node* for replica, and *service* for server.
 
 Severities: **critical**, clients cannot write or the next failure will cause harm, so check now; **warning**, safety
 is reduced, so check today; **notice**, check when convenient; **normal**, no action is needed.
@@ -148,6 +148,6 @@ When something is wrong and you do not know where to begin:
 Never make a server writable by hand, and never open Baton's firewall table by hand: both defeat the
 split-brain protection. ` + "`baton pause`" + ` stops all automatic actions while you investigate.
 
-If you know only what clients see, begin with [Troubleshooting](../troubleshooting.md).
-The [glossary](../glossary.md) defines the terms.
+If you know only what clients see, begin with [Troubleshooting](../operate/troubleshooting.md).
+The [glossary](glossary.md) defines the terms.
 `

@@ -4,11 +4,11 @@ const documentHeadZH = `# 故障原因：含义和处理办法
 
 ` + generatedNotice + `
 
-[English](reasons.md)
+[English](../../reference/reasons.md)
 
 Baton 做出的每个决定，以及没有采取动作的每种情况，都有一个原因。日志、监控指标、
 ` + "`baton status`、`baton history`" + ` 和本页使用同一个词：直接在本页搜索它即可。
-[服务集群](../services.md)使用相同的代码：主库指主用节点，从库指备用节点，数据库指服务。
+[服务集群](../../services/setup.md)使用相同的代码：主库指主用节点，从库指备用节点，数据库指服务。
 
 紧急程度：**严重**（critical），客户端无法写入，或者下一次故障会造成损失，请立即查看；
 **警告**（warning），安全性低于应有的水平，请当天查看；**注意**（notice），有空时查看；**正常**（normal），只是过程中的一步。
@@ -23,8 +23,8 @@ Baton 做出的每个决定，以及没有采取动作的每种情况，都有�
 绝对不要手工把数据库改为可写，也不要手工打开 Baton 的防火墙规则表：这两种做法都会破坏防止双主的保护。
 查看期间，可以用 ` + "`baton pause`" + ` 停止所有自动操作。
 
-如果只知道客户端遇到的现象，请从[故障排查](../troubleshooting.zh.md)开始。
-[术语表](../glossary.md)有全部术语的中英文对照。
+如果只知道客户端遇到的现象，请从[故障排查](../operate/troubleshooting.md)开始。
+[术语表](../../reference/glossary.md)有全部术语的中英文对照。
 
 | 术语 | 含义 |
 |---|---|

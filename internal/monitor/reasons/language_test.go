@@ -88,7 +88,7 @@ func TestLocalize_TranslatesUnknownReasonToChinese(t *testing.T) {
 // the Chinese text. The Chinese text may refer to a page's translation.
 func checkSameIdentifiers(t *testing.T, where, english, chinese string) {
 	t.Helper()
-	chinese = strings.ReplaceAll(chinese, ".zh.md", ".md")
+	chinese = strings.ReplaceAll(chinese, "docs/zh/", "docs/")
 	for _, name := range append(codeSpanPattern.FindAllString(english, -1), keyPattern.FindAllString(english, -1)...) {
 		if !strings.Contains(chinese, name) {
 			t.Errorf("%s lacks %s in Chinese: %s", where, name, chinese)

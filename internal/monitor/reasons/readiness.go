@@ -15,7 +15,7 @@ func failoverReadinessReasons() []Entry {
 		{cluster.VotesShareHost, Warning, "Two of the three votes share a host.",
 			"The witness has no machine of its own, and runs on the host of another node.",
 			"If that host fails, the other host has no quorum until an operator runs `baton recover`. Baton handles other failures automatically.",
-			"Keep the primary on the other host with `baton switchover`, or move the witness to a third machine (docs/two-hosts.md)."},
+			"Keep the primary on the other host with `baton switchover`, or move the witness to a third machine (docs/start/two-hosts.md)."},
 		{cluster.NoPrimary, Normal, "There is no primary to fail over from.",
 			"The cluster has not been bootstrapped, or a failover is in progress.",
 			"Baton continues the bootstrap or the failover.",

@@ -14,7 +14,7 @@ var readinessZH = map[cluster.Reason]translation{
 	cluster.VotesShareHost: {"三票中有两票位于同一台主机。",
 		"见证节点没有独立的机器，而是运行在另一个节点的主机上。",
 		"如果该主机故障，在运维人员运行 `baton recover` 之前，另一台主机没有多数。其他故障由 Baton 自动处理。",
-		"用 `baton switchover` 让主库留在另一台主机上，或把见证节点迁移到第三台机器（docs/two-hosts.md）。"},
+		"用 `baton switchover` 让主库留在另一台主机上，或把见证节点迁移到第三台机器（docs/start/two-hosts.md）。"},
 	cluster.NoPrimary: {"当前没有主库，因此无从切换。",
 		"集群尚未初始化，或者故障切换正在进行。",
 		"继续初始化或故障切换。",

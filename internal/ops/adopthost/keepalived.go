@@ -72,7 +72,7 @@ func (h Host) checkKeepalived(all []keepalived) (managed []netip.Addr, found []t
 	refuse := func(cause, remedy string) {
 		found = append(found, topology.Problem{Subject: "keepalived", Cause: cause, Remedy: remedy})
 	}
-	const manually = "stop it as described in docs/migration.md#keepalived"
+	const manually = "stop it as described in docs/start/migration.md#keepalived"
 	for _, k := range all {
 		summary, err := importer.ReadKeepalivedSummary(filepath.Join(k.root, k.file))
 		addresses := summary.Addresses
@@ -87,7 +87,7 @@ func (h Host) checkKeepalived(all []keepalived) (managed []netip.Addr, found []t
 			found = append(found, topology.Problem{Subject: "keepalived", Cause: "it keeps running, because it has none of the cluster's VIPs", IsWarning: true,
 				Remedy: "if database clients use one of its addresses, list that address under addresses:, or see `baton config keepalived`"})
 		case len(others) > 0:
-			refuse(fmt.Sprintf("stopping it would also remove %v", others), "add these addresses to the cluster, or remove the cluster's VIPs from keepalived (docs/migration.md#keepalived)")
+			refuse(fmt.Sprintf("stopping it would also remove %v", others), "add these addresses to the cluster, or remove the cluster's VIPs from keepalived (docs/start/migration.md#keepalived)")
 		case !k.isUnit:
 			refuse("it does not run in keepalived.service", manually)
 		default:

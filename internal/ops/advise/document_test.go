@@ -149,7 +149,7 @@ const documentHeader = `# Client settings
      go test ./internal/ops/advise -run Documentation -update -->
 
 With the right settings, a driver or connection pool needs only a short wait to recover from a
-[failover or switchover](../clients.md#open-connections-during-failover-and-switchover), instead of returning errors for minutes.
+[failover or switchover](../clients/access.md#open-connections-during-failover-and-switchover), instead of returning errors for minutes.
 Run these commands on any node to print the settings for your cluster, with the reason for each and code that you can paste:
 
 ` + "```" + `
@@ -169,7 +169,7 @@ With ` + "`-o json`" + `, each setting has the fields ` + "`where`" + `, ` + "`k
 The initial statement ` + "`SET @read_only`" + ` fails with error 1242 on a read-only server. Remove it from pools that read from replicas.
 Baton omits it for a cluster with a ProxySQL endpoint, because ProxySQL would lock the session to one hostgroup.
 
-` + "`make bench-clients`" + ` runs the printed files unchanged: first a statement of 70 s, then writes during [faults](../clients.md#choose-an-access-method).
+` + "`make bench-clients`" + ` runs the printed files unchanged: first a statement of 70 s, then writes during [faults](../clients/access.md#choose-an-access-method).
 The files for Java pools are for Spring Boot 3; Druid also needs ` + "`druid-spring-boot-3-starter`" + `.
 
 ## Timeouts

@@ -109,7 +109,7 @@ func (d *configDraft) planMigration(a Assessment, adopt MigrationStep) (steps []
 	managers := slices.DeleteFunc(slices.Clone(d.tools), func(name string) bool { return name == "keepalived" })
 	if len(managers) > 0 || len(d.tools) == 0 {
 		add("Run all checks and compare the data", adopt.Command+" --dry-run")
-		add(fmt.Sprintf("Stop %s (docs/migration.md)", cmp.Or(strings.Join(managers, " and "), "any failover manager other than keepalived")), "")
+		add(fmt.Sprintf("Stop %s (docs/start/migration.md)", cmp.Or(strings.Join(managers, " and "), "any failover manager other than keepalived")), "")
 	}
 	return append(steps, adopt)
 }

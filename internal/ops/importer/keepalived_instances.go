@@ -43,7 +43,7 @@ func (d *configDraft) checkInstanceSelection(hosts []*keepalivedHost) error {
 	case d.service != nil:
 		d.requireOperatorDecision("addresses", fmt.Sprintf("keepalived moves the instances %s independently, but all VIPs of a cluster move together", all),
 			fmt.Sprintf("to move them together, pass --vrrp-instance %s. To keep them apart, import each one as its own cluster, "+
-				"such as --vrrp-instance %s, and see docs/multiple-clusters.md", strings.Join(names, ","), names[0]))
+				"such as --vrrp-instance %s, and see docs/scale/multiple-clusters.md", strings.Join(names, ","), names[0]))
 	case slices.ContainsFunc(hosts, func(h *keepalivedHost) bool { return d.hasConflictingPriorities(h, hosts) }):
 		d.isWriterInstanceUnknown = true
 		d.requireOperatorDecision("addresses", fmt.Sprintf("the instances %s prefer different hosts, so not all of their VIPs may belong on the primary", all),

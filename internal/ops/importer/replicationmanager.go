@@ -176,7 +176,7 @@ func replicationManagerRules(get func(string) string) []importRule {
 		{names: "alert-* monitoring-*-script *-script *-script-*", outcome: NoEquivalent, why: "notify.targets supports webhooks, chat services and email"},
 		{names: "graphite*", outcome: NoEquivalent, why: "Prometheus can scrape every node: http.listen"},
 		{names: "http-* api-* oauth* git-* cloud18*", outcome: NoEquivalent,
-			why: "http.listen serves the web UI and the API, and `baton token` controls access to them (docs/web-ui-and-api.md)"},
+			why: "http.listen serves the web UI and the API, and `baton token` controls access to them (docs/operate/web-ui-and-api.md)"},
 		{names: "backup-* scheduler-* prov-* opensvc-* kube-* slapos-* onpremise-* binlog-* sysbench-* test* optimize-* vault-* sst-*", outcome: NoEquivalent,
 			why: "Baton does not take backups, install servers or run jobs"},
 		{names: "db-servers-* monitoring-* log-* verbose title working-directory share-directory check-type daemon mariadb-*", outcome: BuiltIn,

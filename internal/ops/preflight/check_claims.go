@@ -26,7 +26,7 @@ func (c *checker) checkOtherClusters(host HostInfo) {
 			if conflict.Key == "store.peer_port" || conflict.Key == "peer.port" {
 				remedy = "use another port on all nodes (for a new cluster, repeat `baton init` with an unused --instance number)"
 			}
-			c.addKeyFinding(config.Error, conflict.Key, problem, remedy+", or remove that cluster from this host (docs/multiple-clusters.md)")
+			c.addKeyFinding(config.Error, conflict.Key, problem, remedy+", or remove that cluster from this host (docs/scale/multiple-clusters.md)")
 		}
 	}
 }

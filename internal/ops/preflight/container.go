@@ -25,7 +25,7 @@ func CheckContainerPrograms(ctx context.Context, s config.Server) (found config.
 	}
 	if len(missing) > 0 {
 		warn("it lacks "+s.Binlog+", so Baton cannot report or rewind errant transactions, and a crashed primary may need a reclone",
-			"mount that program into the container, or add it to the image (docs/containers.md#mysqlbinlog)")
+			"mount that program into the container, or add it to the image (docs/start/containers.md#mysqlbinlog)")
 	}
 	if s.Flavor == flavor.MariaDB {
 		if _, err := datadir.FindBackupTool(ctx, s.Container, realtime.StartAtNormalPriority); err != nil {

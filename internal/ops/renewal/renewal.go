@@ -69,7 +69,7 @@ var ErrForeignCA = errors.New("only the certificates of the CA that `baton init`
 
 func foreignCAError(ca *x509.Certificate) error {
 	return fmt.Errorf("%w, and these come from %q. Renew them at that CA, and replace the files tls.cert and tls.key on each node; "+
-		"the agent loads them within a minute (docs/security.md)", ErrForeignCA, ca.Subject)
+		"the agent loads them within a minute (docs/operate/security.md)", ErrForeignCA, ca.Subject)
 }
 
 // hostNamePattern matches only DNS names that contain a dot. Node names contain no dot, so an added

@@ -27,7 +27,7 @@ const minStopTimeout = 60
 func (p *plan) inspectContainer(ctx context.Context, server discover.Server) (container.Ref, config.Findings) {
 	about := "server of " + string(p.cfg.Node)
 	cannotControl := func(problem, remedy string) (container.Ref, config.Findings) {
-		f := errorFinding(about, problem, remedy+" (docs/containers.md)")
+		f := errorFinding(about, problem, remedy+" (docs/start/containers.md)")
 		if p.hasAgentRunBefore() || os.Geteuid() != 0 { // the cluster may use the host's programs and its own commands
 			f.Severity = config.Warning
 		}
@@ -59,10 +59,10 @@ func (p *plan) inspectContainer(ctx context.Context, server discover.Server) (co
 // describeContainerChange returns a remedy in the terms of the tool that created the container.
 func describeContainerChange(d container.Details, inCompose, onCommandLine string) string {
 	if service := d.Config.Labels["com.docker.compose.service"]; service != "" {
-		return fmt.Sprintf("in the service %s of %s, %s; then run `%s compose up -d`, which restarts the server (docs/containers.md)",
+		return fmt.Sprintf("in the service %s of %s, %s; then run `%s compose up -d`, which restarts the server (docs/start/containers.md)",
 			service, cmp.Or(d.Config.Labels["com.docker.compose.project.config_files"], "the compose file"), inCompose, d.Ref.Engine())
 	}
-	return fmt.Sprintf("in the `%s run` command, %s; then create the container again with the same data (docs/containers.md)", d.Ref.Engine(), onCommandLine)
+	return fmt.Sprintf("in the `%s run` command, %s; then create the container again with the same data (docs/start/containers.md)", d.Ref.Engine(), onCommandLine)
 }
 
 // checkContainerNetwork refuses a container without host networking.

@@ -87,7 +87,7 @@ func (p *plan) planFileInstall(ctx context.Context) (found config.Findings) {
 			return err
 		case !bytes.Equal(have, want) && !p.isSourceConfigWithLayoutKeys(name, have, want):
 			found = append(found, errorFinding(filepath.Join(to, name), "it already exists with different content",
-				"to keep the installed files, omit the directory; to replace them, stop the agent and remove them (docs/multiple-clusters.md)"))
+				"to keep the installed files, omit the directory; to replace them, stop the agent and remove them (docs/scale/multiple-clusters.md)"))
 		}
 		return nil
 	})

@@ -162,7 +162,7 @@ type clusterUnreachableError struct{ errs []error }
 
 func (u *clusterUnreachableError) Error() string {
 	return "no agent of the cluster responds: " + oneLine(errors.Join(u.errs...)) +
-		"; if the agents are running, admit this host in the firewalls of the nodes (docs/install.md#ports)"
+		"; if the agents are running, admit this host in the firewalls of the nodes (docs/start/install.md#ports)"
 }
 
 func (u *clusterUnreachableError) Unwrap() []error { return u.errs }

@@ -106,7 +106,7 @@ const (
 	featureForeignKeys = "foreign-keys"
 )
 
-// features has options from public option files. docs/chaos.md names the sources.
+// features has options from public option files. docs/dev/chaos.md names the sources.
 var features = []feature{
 	{name: "log-directories", percent: 35, all: "log_bin={disk}/binlog/mysql-bin relay_log={disk}/relaylog/relay-bin"},
 	{name: "innodb-directories", percent: 12,

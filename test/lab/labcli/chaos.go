@@ -37,7 +37,7 @@ func newChaosCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 		Long: `A seed chooses an installation, and rounds of overlapping faults and operator actions.
 After each round, the command waits until the cluster is healthy, and compares the clients'
 records with the data and with Baton's reports. A failed run keeps its logs and a plan that
-replays it. With -o json, each run prints one line. docs/chaos.md describes the checks.`,
+replays it. With -o json, each run prints one line. docs/dev/chaos.md describes the checks.`,
 		Example: `  baton lab chaos
   baton lab chaos --seed 1 --runs 10 -o json > results.json
   baton lab chaos --server /opt/mysql/bin/mysqld --no-features --server-option binlog_row_image=MINIMAL

@@ -72,10 +72,10 @@ func (p containerPair) runOnBoth(t *testing.T, script string) {
 	})
 }
 
-// guide returns the commands of docs/containers.md, with the replacements that the page asks for.
+// guide returns the commands of docs/start/containers.md, with the replacements that the page asks for.
 func (p containerPair) guide(t *testing.T) (startServers, installBaton []page.Block) {
 	t.Helper()
-	blocks, distinct := readPageBlocks(t, "containers.md"), map[string]bool{}
+	blocks, distinct := readPageBlocks(t, "start/containers.md"), map[string]bool{}
 	for _, b := range blocks {
 		for i, c := range b.Commands {
 			b.Commands[i] = strings.NewReplacer("docker ", p.engine+" ", "--flavor mysql", "--flavor "+p.flavor, "gtid enable", "gtid enable --watch 3s").Replace(c)

@@ -67,13 +67,13 @@ func allowRootSSH(t *testing.T, h *systemd.Hosts, from string, to []string) {
 	}
 }
 
-// runInstallGuide runs the commands of docs/install.md verbatim. extra maps a command prefix to
+// runInstallGuide runs the commands of docs/start/install.md verbatim. extra maps a command prefix to
 // additional arguments, which are appended to matching commands on db1.
 func runInstallGuide(t *testing.T, h *systemd.Hosts, extra map[string]string) {
 	t.Helper()
 	copyPackageToNodes(t, h, packagePath(t))
 	setUpRootSSH(t, h)
-	if commandCount := runPageBlocks(t, h, readPageBlocks(t, "install.md"), extra); commandCount > 10 {
+	if commandCount := runPageBlocks(t, h, readPageBlocks(t, "start/install.md"), extra); commandCount > 10 {
 		t.Errorf("the installation guide requires %d commands, want at most 10", commandCount)
 	}
 }

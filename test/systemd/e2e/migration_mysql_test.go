@@ -118,7 +118,7 @@ func TestMigration_FromMasterMasterAndBack(t *testing.T) {
 	runOn(t, h, "db2", fmt.Sprintf(keepalived, 100))
 	c := startSlowClients(t, h, systemd.VirtualAddress)
 
-	g := &guide{hosts: h, blocks: readPageBlocks(t, "master-master.md")}
+	g := &guide{hosts: h, blocks: readPageBlocks(t, "start/master-master.md")}
 	g.runThrough(t, "baton setup db2")
 	assertAdoptionRefused(t, h, "gtid_mode is OFF", "baton gtid enable")
 	g.runThrough(t, "baton gtid enable")
@@ -216,7 +216,7 @@ func TestMigration_FromMHAWithoutGTIDs(t *testing.T) {
 	runOn(t, h, "db3", "journalctl -u mha; "+isMonitoring)
 	c := startSlowClients(t, h, systemd.VirtualAddress)
 
-	g := &guide{hosts: h, blocks: readPageBlocks(t, "mha.md")}
+	g := &guide{hosts: h, blocks: readPageBlocks(t, "start/mha.md")}
 	g.runThrough(t, "baton adopt --dry-run")
 	runOn(t, h, "db3", isMonitoring+"; grep -x 'mode: observe' /etc/baton/baton.yaml")
 	g.finishMigration(t, c, "baton adopt")

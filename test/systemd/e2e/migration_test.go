@@ -41,7 +41,7 @@ systemctl enable keepalived; systemctl restart keepalived`
 
 const checkVIPScript = "ip address | grep -F " + systemd.VirtualAddress + "/"
 
-// TestMigration_FromKeepalivedAndBack follows docs/migration.md to migrate from keepalived to Baton
+// TestMigration_FromKeepalivedAndBack follows docs/start/migration.md to migrate from keepalived to Baton
 // and back, while clients write to the VIP. Two of the MariaDB servers are a master-master pair, and
 // `baton adopt` is interrupted repeatedly.
 func TestMigration_FromKeepalivedAndBack(t *testing.T) {
@@ -123,17 +123,17 @@ func TestMigration_FromKeepalivedAndBack(t *testing.T) {
 	runOn(t, h, "db2", checkVIPScript)
 }
 
-// migrationDocCommand returns the first command in docs/migration.md that contains the given text.
+// migrationDocCommand returns the first command in docs/start/migration.md that contains the given text.
 func migrationDocCommand(t *testing.T, with string) string {
 	t.Helper()
-	text, err := os.ReadFile("../../../docs/migration.md")
+	text, err := os.ReadFile("../../../docs/start/migration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	return findDocCommand(t, string(text), with)
 }
 
-// findDocCommand returns the first command in a part of docs/migration.md that contains with.
+// findDocCommand returns the first command in a part of docs/start/migration.md that contains with.
 func findDocCommand(t *testing.T, text, with string) string {
 	t.Helper()
 	for l := range strings.Lines(text) {
@@ -141,6 +141,6 @@ func findDocCommand(t *testing.T, text, with string) string {
 			return strings.TrimSpace(l)
 		}
 	}
-	t.Fatalf("docs/migration.md has no command with %q", with)
+	t.Fatalf("docs/start/migration.md has no command with %q", with)
 	return ""
 }

@@ -14,11 +14,11 @@ import (
 	"github.com/baton-db/baton/test/systemd"
 )
 
-// testMultipleClusters follows docs/multiple-clusters.md on hosts that run the cluster shop. It adds
+// testMultipleClusters follows docs/scale/multiple-clusters.md on hosts that run the cluster shop. It adds
 // a second database cluster and a service cluster, and checks that work on one cluster leaves the
 // others untouched. It ends by removing the package from one host.
 func testMultipleClusters(t *testing.T, h *systemd.Hosts) {
-	blocks := readPageBlocks(t, "multiple-clusters.md")
+	blocks := readPageBlocks(t, "scale/multiple-clusters.md")
 	setup, removal := blocks[:len(blocks)-1], blocks[len(blocks)-1:]
 	shop := snapshotCluster(t, h, "shop")
 	clients := startSlowClients(t, h, systemd.VirtualAddress)

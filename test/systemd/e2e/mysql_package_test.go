@@ -24,7 +24,7 @@ func TestPackageInstallation_KeepsDebianMySQLRunning(t *testing.T) {
 	const describeServer = "systemctl show -p MainPID mysql; dpkg -l | awk '$2 ~ /mysql|mariadb/ { print $1, $2, $3 }'; readlink -f /etc/mysql/my.cnf"
 	before := runOn(t, h, "db1", describeServer)
 
-	runOn(t, h, "db1", readPageBlocks(t, "install.md")[0].Commands[0]+"; baton version")
+	runOn(t, h, "db1", readPageBlocks(t, "start/install.md")[0].Commands[0]+"; baton version")
 	if out := runOn(t, h, "db1", "! bash apt-install.sh --dry-run mariadb-server 2>&1"); !strings.Contains(out, "remove mysql-server") {
 		t.Errorf("apt-install.sh did not name the server that apt would remove: %s", out)
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestRecoveryGuide_RestoresClusterFromBackup checks that the commands in docs/recover.md restore a
+// TestRecoveryGuide_RestoresClusterFromBackup checks that the commands in docs/operate/recover.md restore a
 // backup on all servers, even though each server has newer data.
 func TestRecoveryGuide_RestoresClusterFromBackup(t *testing.T) {
 	h := sharedCluster(t)
@@ -48,11 +48,11 @@ func TestRecoveryGuide_RestoresClusterFromBackup(t *testing.T) {
 	run("rm -rf backup /var/lib/mysql.old", "")
 }
 
-// recoveryDocCommands returns the commands in one section of docs/recover.md. All of them run on
+// recoveryDocCommands returns the commands in one section of docs/operate/recover.md. All of them run on
 // the same host.
 func recoveryDocCommands(t *testing.T, chapter string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/recover.md")
+	page, err := os.ReadFile("../../../docs/operate/recover.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func recoveryDocCommands(t *testing.T, chapter string) string {
 	text, _, _ = strings.Cut(text, "\n## ")
 	commands := strings.Join(regexp.MustCompile(`(?m)^ {7}\S.*$`).FindAllString(text, -1), "\n")
 	if commands == "" {
-		t.Fatalf("docs/recover.md has no commands under %q", chapter)
+		t.Fatalf("docs/operate/recover.md has no commands under %q", chapter)
 	}
 	return commands
 }

@@ -53,7 +53,7 @@ vrrp_instance VI_1 {
 END
 systemctl enable --now keepalived`
 
-// TestService_MigrationFromKeepalived runs the commands of docs/migration.md while clients use the
+// TestService_MigrationFromKeepalived runs the commands of docs/start/migration.md while clients use the
 // VIPs. lb1 has the VIPs but the lower priority, so Baton must adopt it against its preference.
 func TestService_MigrationFromKeepalived(t *testing.T) {
 	h := newServiceHosts(t)
@@ -96,7 +96,7 @@ func TestService_MigrationFromKeepalived(t *testing.T) {
 // serviceMigrationSteps returns a function that finds a command in the manual's section about
 // services, with the addresses of the test hosts.
 func serviceMigrationSteps(t *testing.T) func(with string) string {
-	text, err := os.ReadFile("../../../docs/migration.md")
+	text, err := os.ReadFile("../../../docs/start/migration.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,7 +21,7 @@ var (
 	serviceHosts = []string{"lb1", "lb2", "w1"}
 )
 
-// The five commands that lead from the package to a protected pair (docs/services.md).
+// The five commands that lead from the package to a protected pair (docs/services/setup.md).
 const (
 	installCommand     = "apt-get install -y ./baton_*_amd64.deb"
 	serviceInitCommand = "baton init --cluster edge --service 80 --check http://127.0.0.1/health " +

@@ -1,4 +1,4 @@
-# A MariaDB server for Baton, which runs on the host. See docs/containers.md.
+# A MariaDB server for Baton, which runs on the host. See docs/start/containers.md.
 services:
   db:
     image: docker.io/library/mariadb:10.11

@@ -1,4 +1,4 @@
-# A MySQL server for Baton, which runs on the host. See docs/containers.md.
+# A MySQL server for Baton, which runs on the host. See docs/start/containers.md.
 services:
   db:
     image: docker.io/library/mysql:8.4

@@ -213,7 +213,7 @@ tests:
             exp_annotations:
               summary: No failover is possible in shop
               description: No node would take over if the host that serves clients failed now. Run `baton status` to see the reason.
-              runbook_url: https://github.com/baton-db/baton/blob/main/docs/readiness.md#reasons
+              runbook_url: https://github.com/baton-db/baton/blob/main/docs/concepts/readiness.md#reasons
 
   - name: Replication lag puts a failover at risk in cluster shop. Asynchronous replication in bank raises no alert.
     interval: 15s

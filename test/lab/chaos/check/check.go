@@ -10,7 +10,7 @@ import (
 // A Rule is a property that must hold in every run.
 type Rule string
 
-// The rules. docs/chaos.md describes them.
+// The rules. docs/dev/chaos.md describes them.
 const (
 	NoLostWrite     Rule = "no-lost-write"
 	OneWriter       Rule = "one-writer"

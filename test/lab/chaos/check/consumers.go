@@ -34,7 +34,7 @@ type Consumer struct {
 	ReceiverError, ApplierError string
 }
 
-// NeedsRebuild reports whether docs/outside-replication.md says that the consumer cannot continue. On
+// NeedsRebuild reports whether docs/operate/outside-replication.md says that the consumer cannot continue. On
 // MySQL, it must still receive all new transactions, but they can conflict with the lost rows.
 func (c Consumer) NeedsRebuild() bool {
 	return c.HasLostTransaction && (c.IsMariaDB || c.ApplierError != "" && c.ReceiverError == "")

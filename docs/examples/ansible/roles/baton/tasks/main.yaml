@@ -1,4 +1,4 @@
-# Automates the steps of docs/install.md. The cluster's files are generated on the first host and
+# Automates the steps of docs/start/install.md. The cluster's files are generated on the first host and
 # copied to the other hosts through Ansible's memory, so the control node stores no secrets.
 
 - name: Simulate the installation of the database server
