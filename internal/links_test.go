@@ -45,9 +45,25 @@ func TestDocs_LinksResolve(t *testing.T) {
 }
 
 // TestDocs_KeepLinksOfReleasedVersions checks the links that installed programs and alert rules print.
+// The site and the packages redirect the pages that docs/moved.md lists.
 func TestDocs_KeepLinksOfReleasedVersions(t *testing.T) {
+	moved := map[string]string{}
+	for _, m := range regexp.MustCompile("(?m)^- `(.+)`: .*\\]\\(([^#)]+)").FindAllStringSubmatch(readFile(t, "../docs/moved.md"), -1) {
+		moved[m[1]] = m[2]
+	}
+	// Alert rules link to these files on GitHub, which has no redirects.
+	needsFile := []string{"failures.md", "readiness.md", "reference/reasons.md"}
+
 	for line := range strings.Lines(readFile(t, "testdata/released_links.txt")) {
-		if words := strings.Fields(line); len(words) > 0 && words[0] != "#" {
+		words := strings.Fields(line)
+		if len(words) == 0 || words[0] == "#" {
+			continue
+		}
+		target, hasMoved := moved[words[0]]
+		if hasMoved {
+			checkPageAndAnchors(t, "the redirect of "+words[0], "docs/"+target, words[1:]...)
+		}
+		if !hasMoved || slices.Contains(needsFile, words[0]) {
 			checkPageAndAnchors(t, "a released version", "docs/"+words[0], words[1:]...)
 		}
 	}

@@ -31,6 +31,18 @@ print_navigation() {
 		END { print end }' docs/README.md
 }
 
+# Writes a redirect for each entry of docs/moved.md. It keeps the anchor, unless the entry has one.
+write_redirects() {
+	local old new url
+	sed -nE 's/^- .(.+)\.md.: .*\]\((.+)\)$/\1 \2/p' docs/moved.md | while read -r old new; do
+		url=$(realpath -m --relative-to "$(dirname "docs/$old")" "docs/${new/.md/.html}")
+		cat >"$site/docs/$old.html" <<-END
+			<!doctype html><title>This page has moved</title><a href="$url">This page has moved</a>
+			<script>const to = document.links[0]; to.hash ||= location.hash; location.replace(to.href)</script>
+		END
+	done
+}
+
 install_sphinx
 pages=$(mktemp -d)
 trap 'rm -rf "$pages"' EXIT
@@ -46,5 +58,6 @@ $venv/bin/sphinx-build --quiet --fail-on-warning --nitpicky --isolated --doctree
 	-D extensions=myst_parser -D myst_heading_anchors=4 -D smartquotes=0 -D highlight_language=none \
 	-D html_theme=furo -D html_show_copyright=0 -D html_copy_source=0 -D html_use_index=0 \
 	"$pages" $site
+write_redirects
 echo '<!doctype html><meta http-equiv="refresh" content="0; url=README.html"><title>Baton</title>' >$site/index.html
 echo "Open $site/index.html in a browser."

@@ -19,6 +19,9 @@ const sourceURL = "https://github.com/baton-db/baton/blob/HEAD/"
 
 // writeDocumentation copies docs/ and the front pages of a repository to dir, and adjusts the links.
 func writeDocumentation(repository fs.FS, dir string) error {
+	if err := writeMovedPages(repository, dir); err != nil {
+		return err
+	}
 	return fs.WalkDir(repository, ".", func(name string, entry fs.DirEntry, err error) error {
 		packaged, ok := packagedPath(name)
 		switch {
@@ -46,6 +49,25 @@ func writeDocumentation(repository fs.FS, dir string) error {
 		}
 		return os.Chmod(to, 0o755) // keep example scripts executable
 	})
+}
+
+// movedPagePattern matches an entry of docs/moved.md, and captures the old path and the link.
+var movedPagePattern = regexp.MustCompile("(?m)^- `(.+)`: (.+)$")
+
+// writeMovedPages writes a link to the current page at each path that only earlier builds print.
+func writeMovedPages(repository fs.FS, dir string) error {
+	list, err := fs.ReadFile(repository, "docs/moved.md")
+	if err != nil {
+		return err
+	}
+	for _, m := range movedPagePattern.FindAllStringSubmatch(string(list), -1) {
+		toRoot := strings.Repeat("../", strings.Count(m[1], "/"))
+		link := strings.Replace(m[2], "](", "]("+toRoot, 1)
+		if err := writeFile(filepath.Join(dir, m[1]), []byte("# This page has moved\n\nSee "+link+".\n")); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // packagedPath returns the path of a file of the repository in the package's documentation

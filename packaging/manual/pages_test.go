@@ -39,3 +39,19 @@ func TestDocumentation_LinksResolveInPackage(t *testing.T) {
 		t.Errorf("checked %d links in the package and %d to the repository (%v)", local, remote, err)
 	}
 }
+
+func TestDocumentation_KeepsPathsOfReleasedVersions(t *testing.T) {
+	dir := t.TempDir()
+	if err := writeDocumentation(os.DirFS("../.."), dir); err != nil {
+		t.Fatal(err)
+	}
+	links, err := os.ReadFile("../../internal/testdata/released_links.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, page := range regexp.MustCompile(`(?m)^\S+\.md`).FindAllString(string(links), -1) {
+		if _, err := os.Stat(path.Join(dir, page)); err != nil {
+			t.Errorf("the package lacks %s, which a released version names", page)
+		}
+	}
+}
