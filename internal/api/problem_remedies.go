@@ -75,7 +75,7 @@ var manualRemedies = map[cluster.Reason]string{
 	cluster.PrimaryIsNeverPromote:  "remove never: true, or restore a node that can take over",
 	cluster.ServerFilesDiffer:      "mount the host's directories in the container at the same paths",
 	cluster.ReplicationTLS:         "give every server a certificate that the CA has signed for its address",
-	cluster.GTIDsDisabled:          "enable GTIDs online on all servers (docs/start/adoption.md); if my.cnf has lost Baton's options, restore them, restart, and reclone the replicas",
+	cluster.GTIDsDisabled:          "enable GTIDs online on all servers (docs/start/migration.md); if my.cnf has lost Baton's options, restore them, restart, and reclone the replicas",
 	cluster.ClonedServer:           "give the server its own server_id and server_uuid",
 	cluster.OlderServer:            "upgrade that server",
 	cluster.RejectedNewerServer:    "upgrade the other servers",

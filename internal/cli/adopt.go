@@ -138,7 +138,7 @@ func (e *Env) compareBeforeAdoption(ctx context.Context, c *api.Client, replicas
 		err = errors.Join(err, e.printResult(v, func(b *strings.Builder) { printVerification(b, v) }))
 	}
 	if err != nil {
-		err = fmt.Errorf("%w. Nothing was changed: repair the tables (docs/start/adoption.md#if-the-data-differs), or omit them with --exclude", err)
+		err = fmt.Errorf("%w. Nothing was changed: repair the tables (docs/start/migration.md#if-the-data-differs), or omit them with --exclude", err)
 	}
 	return v, err
 }

@@ -28,7 +28,7 @@ With GTIDs, MySQL rejects some statements. The command first watches for them, a
 if a client sends one. Choose a --watch that includes your batch jobs.
 
 It refuses if a server has a source or a replica that is not a node. It cannot see a
-replica that is disconnected. See docs/start/adoption.md. MariaDB always uses GTIDs.`,
+replica that is disconnected. See docs/start/migration.md. MariaDB always uses GTIDs.`,
 		Example: "  baton gtid enable --dry-run\n  baton gtid enable --watch 24h",
 		Args:    NoArgs,
 		RunE:    e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) error { return e.enableGTIDs(ctx, c, o) }),
@@ -59,7 +59,7 @@ func (e *Env) enableGTIDs(ctx context.Context, c *api.Client, o gtidFlags) error
 	case len(steps) == 0:
 		return e.printResult(result, func(b *strings.Builder) { b.WriteString("All servers already use GTIDs.\n") })
 	case st.HasRecord:
-		return exitErrorf(exitRefused, "the cluster has already started: follow docs/start/adoption.md#enable-gtids-manually")
+		return exitErrorf(exitRefused, "the cluster has already started: follow docs/start/migration.md#enable-gtids-manually")
 	case o.dryRun:
 		return e.printResult(result, func(b *strings.Builder) { printDryRunSteps(b, result.Steps) })
 	}

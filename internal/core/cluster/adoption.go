@@ -15,7 +15,7 @@ const (
 )
 
 // EnableGTIDsRemedy is the remedy for a MySQL server that has data and no GTIDs.
-const EnableGTIDsRemedy = `enable GTIDs on all servers with MySQL's procedure "Enabling GTID Transactions Online" (docs/start/adoption.md#enable-gtids-on-mysql), ` +
+const EnableGTIDsRemedy = `enable GTIDs on all servers with MySQL's procedure "Enabling GTID Transactions Online" (docs/start/migration.md#enable-gtids-on-mysql), ` +
 	"and not by a restart, after which replicas can miss transactions"
 
 // DescribeUnverifiedPosition returns why node n is held until its GTID position is verified, or ""

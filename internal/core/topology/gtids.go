@@ -47,7 +47,7 @@ func (all Servers) CheckGTIDChange() []Problem {
 			found = append(found, s.problem(what+", and whose replication would stop",
 				"make that server a node, or disconnect it permanently; or run these steps yourself, each on all servers before the next: "+
 					"SET GLOBAL enforce_gtid_consistency = WARN, then ON; SET GLOBAL gtid_mode = OFF_PERMISSIVE, then ON_PERMISSIVE; "+
-					"wait for all replicas; SET GLOBAL gtid_mode = ON (docs/start/adoption.md#enable-gtids-manually)"))
+					"wait for all replicas; SET GLOBAL gtid_mode = ON (docs/start/migration.md#enable-gtids-manually)"))
 		}
 	}
 	return found

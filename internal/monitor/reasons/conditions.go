@@ -180,7 +180,7 @@ func nodeProblemReasons() []Entry {
 		{cluster.GTIDsDisabled, Critical, "This MySQL server runs without GTIDs.",
 			"gtid_mode is not ON, so the server can have transactions that Baton does not see.",
 			"Baton does not start a new cluster, and refuses a switchover away from this server. A failover can lose acknowledged writes.",
-			"Enable GTIDs on all servers with MySQL's online procedure (docs/start/adoption.md). Do not enable them by a restart."},
+			"Enable GTIDs on all servers with MySQL's online procedure (docs/start/migration.md). Do not enable them by a restart."},
 		{cluster.PositionUnverified, Critical, "The GTID set of an adopted server may not describe its data.",
 			"The server replicates by file and position and its channel is not running, or it has rows but no GTIDs. Usually GTIDs were enabled by a restart.",
 			"Baton holds the replica, and starts its existing channel unchanged. The hold ends when the channel applies a transaction with a GTID. A new cluster does not start if Baton cannot tell which server has the newest data.",

@@ -175,7 +175,7 @@ var conditionsZH = map[cluster.Reason]translation{
 	cluster.GTIDsDisabled: {"这个 MySQL 没有启用 GTID。",
 		"`gtid_mode` 不是 ON，数据库中可能有 Baton 看不到的事务。",
 		"不启动新集群，并拒绝从这个数据库计划内切换。故障切换可能丢失已确认的写入。",
-		"按 MySQL 的在线流程在所有数据库上启用 GTID（docs/start/adoption.md）。不要通过重启来启用。"},
+		"按 MySQL 的在线流程在所有数据库上启用 GTID（docs/start/migration.md）。不要通过重启来启用。"},
 	cluster.PositionUnverified: {"被接管数据库的 GTID 集合可能与它的数据不符。",
 		"数据库按文件和位点复制，而复制通道没有运行；或者它有数据行却没有 GTID。通常是因为通过重启启用了 GTID。",
 		"搁置该从库，并原样启动它已有的复制通道。通道回放一个带 GTID 的事务后，搁置即结束。如果无法判断哪个数据库的数据最新，则不启动新集群。",

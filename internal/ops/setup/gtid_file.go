@@ -61,7 +61,7 @@ func (f GTIDOptionFile) plan(ctx context.Context, g topology.GTIDSettings) ([]st
 	}
 	now, _ := sqlbase.StartOptionsPredictor{PID: process.PID, Variables: f.Variables}.PredictOptions() // planOptionFile reports a failure
 	if now.GroupSuffix == "" && p.sharesMainOptionFile(now.MainFile) {
-		return nil, config.Findings{errorFinding(about, "another server also reads "+now.MainFile, "follow docs/start/adoption.md#enable-gtids-manually")}
+		return nil, config.Findings{errorFinding(about, "another server also reads "+now.MainFile, "follow docs/start/migration.md#enable-gtids-manually")}
 	}
 	found := p.planOptionFile(own, wanted, about)
 	return p.steps, found

@@ -4,6 +4,7 @@ package e2e_test
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -41,6 +42,20 @@ func newMySQLHostsWithoutGTIDs(t *testing.T, names []string, sourceAddress, admi
 		t.Fatal(err)
 	}
 	return h
+}
+
+// readMigrationExample returns the command blocks of one example in docs/start/migration.md.
+func readMigrationExample(t *testing.T, name string) []page.Block {
+	t.Helper()
+	text, err := os.ReadFile("../../../docs/start/migration.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	blocks, err := page.ParseSection(string(text), "Example: "+name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return blocks
 }
 
 // guide runs the commands of a page in parts.
@@ -118,7 +133,7 @@ func TestMigration_FromMasterMasterAndBack(t *testing.T) {
 	runOn(t, h, "db2", fmt.Sprintf(keepalived, 100))
 	c := startSlowClients(t, h, systemd.VirtualAddress)
 
-	g := &guide{hosts: h, blocks: readPageBlocks(t, "start/master-master.md")}
+	g := &guide{hosts: h, blocks: readMigrationExample(t, "a master-master pair under keepalived")}
 	g.runThrough(t, "baton setup db2")
 	assertAdoptionRefused(t, h, "gtid_mode is OFF", "baton gtid enable")
 	g.runThrough(t, "baton gtid enable")
@@ -216,7 +231,7 @@ func TestMigration_FromMHAWithoutGTIDs(t *testing.T) {
 	runOn(t, h, "db3", "journalctl -u mha; "+isMonitoring)
 	c := startSlowClients(t, h, systemd.VirtualAddress)
 
-	g := &guide{hosts: h, blocks: readPageBlocks(t, "start/mha.md")}
+	g := &guide{hosts: h, blocks: readMigrationExample(t, "MHA without GTIDs")}
 	g.runThrough(t, "baton adopt --dry-run")
 	runOn(t, h, "db3", isMonitoring+"; grep -x 'mode: observe' /etc/baton/baton.yaml")
 	g.finishMigration(t, c, "baton adopt")

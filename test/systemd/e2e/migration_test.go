@@ -133,7 +133,7 @@ func migrationDocCommand(t *testing.T, with string) string {
 	return findDocCommand(t, string(text), with)
 }
 
-// findDocCommand returns the first command in a part of docs/start/migration.md that contains with.
+// findDocCommand returns the first command in the numbered steps of a page that contains with.
 func findDocCommand(t *testing.T, text, with string) string {
 	t.Helper()
 	for l := range strings.Lines(text) {
@@ -141,6 +141,6 @@ func findDocCommand(t *testing.T, text, with string) string {
 			return strings.TrimSpace(l)
 		}
 	}
-	t.Fatalf("docs/start/migration.md has no command with %q", with)
+	t.Fatalf("the page has no command with %q", with)
 	return ""
 }

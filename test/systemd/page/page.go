@@ -19,6 +19,17 @@ type Block struct {
 // hostsLinePattern matches the first line of a block, such as "# on db1, db2 and db3".
 var hostsLinePattern = regexp.MustCompile(`^# on ([a-z0-9]+(?:, [a-z0-9]+)*(?: and [a-z0-9]+)?)$`)
 
+// ParseSection returns the sh code blocks below a second-level heading.
+func ParseSection(markdown, heading string) ([]Block, error) {
+	start := strings.Index(markdown, "\n## "+heading+"\n") + 1
+	if start == 0 {
+		return nil, fmt.Errorf("the page has no section %q", heading)
+	}
+	section, _, _ := strings.Cut(markdown[start:], "\n## ")
+	padding := strings.Repeat("\n", strings.Count(markdown[:start], "\n")) // keeps the line numbers
+	return ParseBlocks(padding + section)
+}
+
 // ParseBlocks returns all sh code blocks in order. Each block must begin with a comment that names
 // its hosts.
 func ParseBlocks(markdown string) ([]Block, error) {

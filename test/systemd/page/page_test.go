@@ -42,3 +42,14 @@ func TestParseBlocks_RejectsInvalidBlocks(t *testing.T) {
 		}
 	}
 }
+
+func TestParseSection_OmitsOtherSections(t *testing.T) {
+	const block = "```sh\n# on db1\ntrue\n```\n"
+	const text = block + "## Wanted\n### Part\n" + block + "## Other\n" + block
+	if blocks, err := page.ParseSection(text, "Wanted"); err != nil || len(blocks) != 1 || blocks[0].Line != 7 {
+		t.Errorf("got %+v, %v; want only the block in line 7", blocks, err)
+	}
+	if _, err := page.ParseSection(text, "Missing"); err == nil {
+		t.Error("a missing section was accepted")
+	}
+}
