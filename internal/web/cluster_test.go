@@ -128,6 +128,11 @@ func TestSwitchPage_ShowsDataLossBesideOutage(t *testing.T) {
 	wantInOrder(t, mustGet(t, at+"/switch?epoch=8", tokens[auth.Viewer]), "Write outage", "Data loss", "may have seen 0-1-9 commit", "Timeline")
 }
 
+func TestClusterPage_ShowsRecoveryCommandBelowBanner(t *testing.T) {
+	_, at := startSite(t, apitest.QuorumLost(), func(*Options) {})
+	wantInOrder(t, mustGet(t, at+"/", ""), `class="banner"`, "This host has no quorum", "baton recover --lost", "<h2>Problems</h2>", "Topology")
+}
+
 func TestCommands_SelectTheClusterOnASharedHost(t *testing.T) {
 	shop := installed.Cluster{Name: "shop", File: installed.ConfigFileOf("shop")}
 	for want, all := range map[string]installed.Clusters{
