@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-requirements=packaging/site-requirements.txt
+requirements=packaging/site/requirements.txt
 venv=.cache/site
 site=dist/site
 
@@ -53,11 +53,7 @@ grep -lx '# This page has moved' docs/*.md | (cd "$pages" && xargs rm)
 print_navigation >>"$pages/docs/README.md"
 
 rm -rf $site
-$venv/bin/sphinx-build --quiet --fail-on-warning --nitpicky --isolated --doctree-dir "$pages/.doctrees" \
-	-D project=Baton -D html_title='Baton manual' -D root_doc=docs/README -D 'include_patterns=*.md,docs/**.md' \
-	-D extensions=myst_parser -D myst_heading_anchors=4 -D smartquotes=0 -D highlight_language=none \
-	-D html_theme=furo -D html_show_copyright=0 -D html_copy_source=0 -D html_use_index=0 \
-	"$pages" $site
+$venv/bin/sphinx-build --quiet --fail-on-warning --nitpicky --conf-dir packaging/site --doctree-dir "$pages/.doctrees" "$pages" $site
 write_redirects
 echo '<!doctype html><meta http-equiv="refresh" content="0; url=README.html"><title>Baton</title>' >$site/index.html
 echo "Open $site/index.html in a browser."

@@ -1,0 +1,40 @@
+// Extends Sphinx's search with error numbers, reason codes and Chinese terms.
+// Sphinx includes this file in language_data.js, which the search page loads after searchtools.js.
+
+// Splits a query as conf.py splits the pages.
+splitQuery = (query) => [
+  ...(query.match(/\w+/g) ?? []),
+  ...Array.from(query.matchAll(/(?=([\u4e00-\u9fff]{2}))/g), (match) => match[1]),
+];
+
+const errorNumbers = (text) => text.match(/\b\d{4}\b/g) ?? [];
+
+// Sphinx drops numbers from a query.
+const parseWords = Search._parseQuery;
+Search._parseQuery = (query) => {
+  const parsed = parseWords(query);
+  const [, terms, , highlighted] = parsed;
+  for (const number of errorNumbers(query)) {
+    terms.add(number);
+    highlighted.add(number);
+  }
+  return parsed;
+};
+
+// A pasted message has words that are on no page, such as table names. Sections whose heading has
+// the message's error number or reason code therefore come first, whatever the other words are.
+const searchWords = Search._performSearch;
+Search._performSearch = (query, ...terms) => {
+  const { alltitles, docnames, filenames, titles } = Search._index;
+  const numbers = errorNumbers(query);
+  const codes = query.match(/[a-z]+(-[a-z]+)+/g) ?? [];
+  const sections = Object.entries(alltitles)
+    .filter(([heading]) => codes.includes(heading) || errorNumbers(heading).some((n) => numbers.includes(n)))
+    .flatMap(([heading, places]) => places.map(([page, id]) =>
+      [docnames[page], `${titles[page]} > ${heading}`, id ? `#${id}` : "", null, Scorer.title, filenames[page], "title"]));
+  const others = searchWords(query, ...terms).filter(([page]) => !sections.some(([found]) => found === page));
+  return [...others, ...sections.reverse()]; // Sphinx shows the last result first
+};
+
+// Among equal matches, the pages for developers come last.
+Scorer.score = ([page, , , , score]) => (/^(docs\/dev\/|ARCHITECTURE|CONTRIBUTING)/.test(page) ? score - 1 : score);
