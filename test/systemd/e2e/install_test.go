@@ -67,13 +67,19 @@ func allowRootSSH(t *testing.T, h *systemd.Hosts, from string, to []string) {
 	}
 }
 
-// runInstallGuide runs the commands of docs/start/install.md verbatim. extra maps a command prefix to
+// runInstallGuide runs the commands of docs/start/install.md on MariaDB. extra maps a command prefix to
 // additional arguments, which are appended to matching commands on db1.
 func runInstallGuide(t *testing.T, h *systemd.Hosts, extra map[string]string) {
 	t.Helper()
 	copyPackageToNodes(t, h, packagePath(t))
 	setUpRootSSH(t, h)
-	if commandCount := runPageBlocks(t, h, readPageBlocks(t, "start/install.md"), extra); commandCount > 10 {
+	blocks := readPageBlocks(t, "start/install.md")
+	for _, b := range blocks {
+		for i, c := range b.Commands {
+			b.Commands[i] = strings.Replace(c, " --flavor mysql", "", 1) // as the page says for MariaDB
+		}
+	}
+	if commandCount := runPageBlocks(t, h, blocks, extra); commandCount > 10 {
 		t.Errorf("the installation guide requires %d commands, want at most 10", commandCount)
 	}
 }
