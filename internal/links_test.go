@@ -48,7 +48,7 @@ func TestDocs_LinksResolve(t *testing.T) {
 // The site and the packages redirect the pages that docs/moved.md lists.
 func TestDocs_KeepLinksOfReleasedVersions(t *testing.T) {
 	moved := map[string]string{}
-	for _, m := range regexp.MustCompile("(?m)^- `(.+)`: .*\\]\\(([^#)]+)").FindAllStringSubmatch(readFile(t, "../docs/moved.md"), -1) {
+	for _, m := range regexp.MustCompile("(?m)^- `docs/(.+)`: .*\\]\\(([^#)]+)").FindAllStringSubmatch(readFile(t, "../docs/moved.md"), -1) {
 		moved[m[1]] = m[2]
 	}
 	// Alert rules link to these files on GitHub, which has no redirects.

@@ -34,7 +34,7 @@ print_navigation() {
 # Writes a redirect for each entry of docs/moved.md. It keeps the anchor, unless the entry has one.
 write_redirects() {
 	local old new url
-	sed -nE 's/^- .(.+)\.md.: .*\]\((.+)\)$/\1 \2/p' docs/moved.md | while read -r old new; do
+	sed -nE 's/^- .docs\/(.+)\.md.: .*\]\((.+)\)$/\1 \2/p' docs/moved.md | while read -r old new; do
 		url=$(realpath -m --relative-to "$(dirname "docs/$old")" "docs/${new/.md/.html}")
 		cat >"$site/docs/$old.html" <<-END
 			<!doctype html><title>This page has moved</title><a href="$url">This page has moved</a>

@@ -52,7 +52,7 @@ func writeDocumentation(repository fs.FS, dir string) error {
 }
 
 // movedPagePattern matches an entry of docs/moved.md, and captures the old path and the link.
-var movedPagePattern = regexp.MustCompile("(?m)^- `(.+)`: (.+)$")
+var movedPagePattern = regexp.MustCompile("(?m)^- `docs/(.+)`: (.+)$")
 
 // writeMovedPages writes a link to the current page at each path that only earlier builds print.
 func writeMovedPages(repository fs.FS, dir string) error {
