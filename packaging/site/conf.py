@@ -24,7 +24,7 @@ html_search_scorer = str(Path(__file__).with_name("search.js"))
 
 
 class ManualSearch(SearchEnglish):
-    """Also indexes numbers and Chinese text. search.js splits a query in the same way."""
+    """Also indexes numbers and Chinese text. search.js splits the queries."""
 
     def split(self, text):
         # Chinese has no spaces between words, so each pair of adjacent characters is a term.

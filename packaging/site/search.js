@@ -1,10 +1,12 @@
 // Extends Sphinx's search with error numbers, reason codes and Chinese terms.
 // Sphinx includes this file in language_data.js, which the search page loads after searchtools.js.
 
-// Splits a query as conf.py splits the pages.
+// conf.py indexes every pair of Chinese characters. The pairs of a query overlap only at its end, so
+// two words also match a page on which they are not adjacent.
+const splitIntoPairs = (text) => [...text.match(/../g), text.slice(-2)];
 splitQuery = (query) => [
   ...(query.match(/\w+/g) ?? []),
-  ...Array.from(query.matchAll(/(?=([\u4e00-\u9fff]{2}))/g), (match) => match[1]),
+  ...(query.match(/[\u4e00-\u9fff]{2,}/g) ?? []).flatMap(splitIntoPairs),
 ];
 
 const errorNumbers = (text) => text.match(/\b\d{4}\b/g) ?? [];
@@ -36,5 +38,10 @@ Search._performSearch = (query, ...terms) => {
   return [...others, ...sections.reverse()]; // Sphinx shows the last result first
 };
 
-// Among equal matches, the pages for developers come last.
-Scorer.score = ([page, , , , score]) => (/^(docs\/dev\/|ARCHITECTURE|CONTRIBUTING)/.test(page) ? score - 1 : score);
+// Sphinx sorts equal matches by title. Put short answers first, then guides, then the reference.
+Scorer.score = ([page, , , , score]) => {
+  if (/\/(faq|troubleshooting)$/.test(page)) return score + 1;
+  if (/\/reference\//.test(page)) return score - 1;
+  if (/\/dev\/|ARCHITECTURE|CONTRIBUTING/.test(page)) return score - 2;
+  return score;
+};
