@@ -58,6 +58,7 @@ var rotatingTests = []string{
 	"TestFleetRoll_UpgradesMySQLUnderLoad",
 	"TestForcedFailover_ActivatesOnlySurvivingServiceNode",
 	"TestForcedFailover_PromotesOnlySurvivingNode",
+	"TestGuides_InstallAndRestoreMySQL",
 	"TestHealthCheck_FailsOverOnlyIfConfigured",
 	"TestIdleClients_AreResetAfterHostFailure",
 	"TestInvalidRequests_RejectedWithoutChanges",
