@@ -2,7 +2,7 @@
 # browser.sh install | lint
 #
 # Installs the npm packages of the browser tests and of the JavaScript linters. `lint` then runs
-# ESLint and the TypeScript compiler's type check on the web UI's scripts and their tests.
+# ESLint and the TypeScript compiler's type check on the web UI's scripts, their tests and the manual's search.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -24,8 +24,9 @@ fi
 ln -sfn "$cache/node_modules" $web/browser/node_modules
 [[ $1 == lint ]] || exit 0
 
-cd $web
 status=0
+$web/browser/node_modules/.bin/eslint --config $web/browser/eslint.config.js packaging/site/*.js || status=1
+cd $web
 browser/node_modules/.bin/eslint --config browser/eslint.config.js files/*.js browser/*.mjs || status=1
 browser/node_modules/.bin/tsc --project browser || status=1
 exit $status

@@ -44,6 +44,10 @@ write_redirects() {
 }
 
 install_sphinx
+if [[ ${1:-} == lint ]]; then # only check the site's Python code
+	$venv/bin/ruff check --quiet --no-cache packaging/site
+	exec $venv/bin/python -m mypy --strict --no-error-summary --cache-dir $venv/mypy packaging/site
+fi
 pages=$(mktemp -d)
 trap 'rm -rf "$pages"' EXIT
 

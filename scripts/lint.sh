@@ -67,6 +67,14 @@ check_javascript() {
 	scripts/browser.sh lint
 }
 
+check_python() {
+	if ! python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
+		echo 'lint: skipping the Python files, because Python 3.11 or later with venv is not installed' >&2
+		return
+	fi
+	scripts/build-site.sh lint
+}
+
 status=0
 check_format || status=1
 "$go" vet "${packages[@]}" || status=1
@@ -78,5 +86,6 @@ if (($# == 0)); then
 	check_scripts || status=1
 	check_workflows || status=1
 	check_javascript || status=1
+	check_python || status=1
 fi
 exit $status

@@ -3,6 +3,7 @@
 import re
 from pathlib import Path
 
+from sphinx.application import Sphinx
 from sphinx.search.en import SearchEnglish
 
 project = "Baton"
@@ -26,14 +27,14 @@ html_search_scorer = str(Path(__file__).with_name("search.js"))
 class ManualSearch(SearchEnglish):
     """Also indexes numbers and Chinese text. search.js splits the queries."""
 
-    def split(self, text):
+    def split(self, text: str) -> list[str]:
         # Chinese has no spaces between words, so each pair of adjacent characters is a term.
         pairs = re.findall(r"(?=([\u4e00-\u9fff]{2}))", text)
         return re.findall(r"\w+", text, re.ASCII) + pairs
 
-    def word_filter(self, word):
+    def word_filter(self, word: str) -> bool:
         return word not in self.stopwords
 
 
-def setup(app):
+def setup(app: Sphinx) -> None:
     app.add_search_language(ManualSearch)

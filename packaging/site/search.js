@@ -1,14 +1,18 @@
 // Extends Sphinx's search with error numbers, reason codes and Chinese terms.
 // Sphinx includes this file in language_data.js, which the search page loads after searchtools.js.
+/* global Scorer, Search */
 
 // conf.py indexes every pair of Chinese characters. The pairs of a query overlap only at its end, so
 // two words also match a page on which they are not adjacent.
-const splitIntoPairs = (text) => [...text.match(/../g), text.slice(-2)];
-splitQuery = (query) => [
+/** @param {string} text */
+const splitIntoPairs = (text) => [...(text.match(/../g) ?? []), text.slice(-2)];
+/** @param {string} query */
+globalThis.splitQuery = (query) => [
   ...(query.match(/\w+/g) ?? []),
   ...(query.match(/[\u4e00-\u9fff]{2,}/g) ?? []).flatMap(splitIntoPairs),
 ];
 
+/** @type {(text: string) => string[]} */
 const errorNumbers = (text) => text.match(/\b\d{4}\b/g) ?? [];
 
 // Sphinx drops numbers from a query.
@@ -29,10 +33,11 @@ const searchWords = Search._performSearch;
 Search._performSearch = (query, ...terms) => {
   const { alltitles, docnames, filenames, titles } = Search._index;
   const numbers = errorNumbers(query);
+  /** @type {string[]} */
   const codes = query.match(/[a-z]+(-[a-z]+)+/g) ?? [];
   const sections = Object.entries(alltitles)
     .filter(([heading]) => codes.includes(heading) || errorNumbers(heading).some((n) => numbers.includes(n)))
-    .flatMap(([heading, places]) => places.map(([page, id]) =>
+    .flatMap(([heading, places]) => places.map(/** @returns {SearchResult} */ ([page, id]) =>
       [docnames[page], `${titles[page]} > ${heading}`, id ? `#${id}` : "", null, Scorer.title, filenames[page], "title"]));
   const others = searchWords(query, ...terms).filter(([page]) => !sections.some(([found]) => found === page));
   return [...others, ...sections.reverse()]; // Sphinx shows the last result first
