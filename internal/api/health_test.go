@@ -40,6 +40,11 @@ func TestHealth_StateMatchesWorstProblemAndListsFailedNodes(t *testing.T) {
 		"broken replicas": {apitest.ReplicasBroken(), "degraded db1; ack-set-empty [db1]; replication-broken [db2 db3]",
 			"db1=warning db2=failed/broken db3=failed/broken w1=ok"},
 		"paused": {editHealthyCluster(func(s *api.Snapshot) { s.Record.Paused = &cluster.Pause{By: "ann"} }), "degraded db1; paused [];", ""},
+		"busy replica": {editHealthyCluster(func(s *api.Snapshot) {
+			f := s.Facts["db2"]
+			f.Value.Server.BusyReason = "writing the binary log"
+			s.Facts["db2"] = f
+		}), "degraded db1; server-down [db2];", "db1=ok db2=warning/unknown db3=ok/replicating w1=ok"},
 		"paused with a dead primary": {apitest.PausedWithPrimaryDown(), "down ; primary-down [db1]; paused []; store-degraded [db1];",
 			"db1=unreachable db2=ok/connecting db3=ok/connecting"},
 		"expired lease": {editHealthyCluster(func(s *api.Snapshot) { s.Lease.Age = time.Second }), "down ; primary-down [db1];",
