@@ -28,7 +28,8 @@ func TestReplicaLoss_KeepsPrimaryOfPair(t *testing.T) {
 			testStatementSurvivesReplicaLoss(t, l, "CREATE DATABASE IF NOT EXISTS baton")
 		}},
 		labSubtest{"all disks stall", testSharedStorageStallKillsNoServer},
-		labSubtest{"commits must wait", testReturningReplicaEndsBlockedLogins})
+		labSubtest{"commits must wait", testReturningReplicaEndsBlockedLogins},
+		labSubtest{"receiver stops in a switchover", testSwitchoverSurvivesStoppedReceiver})
 }
 
 // requireSamePrimary returns a function that checks that there has been no election and no kill.
@@ -137,4 +138,37 @@ func TestReplicaLoss_KeepsPrimaryWithThreadPool(t *testing.T) {
 		})
 	}
 	noError(t, commits.Wait())
+}
+
+func TestSwitchover_SurvivesStoppedReceiver(t *testing.T) {
+	testSwitchoverSurvivesStoppedReceiver(t, useSharedLab(t, flavor.MariaDB))
+}
+
+// testSwitchoverSurvivesStoppedReceiver stops the candidate's receiver while a switchover waits for an open
+// transaction. The switchover can then complete only if the agent starts the receiver again.
+func testSwitchoverSurvivesStoppedReceiver(t *testing.T, l *lab.Lab) {
+	waitSteady(t, l)
+	ctx, primary := testContext(t), currentPrimary(t, l)
+	candidate := replicaNames(l, primary)[0]
+	execOn(t, l, primary, "CREATE TABLE app.drained (id INT PRIMARY KEY)")
+	retryBatonUntilSuccess(t, l, primary, "switchover", "--to", candidate, "--dry-run")
+	pool := l.Servers.OpenWithTimeout(primary, waitLimit)
+	defer pool.Close()
+	tx, err := pool.BeginTx(ctx, nil)
+	noError(t, err)
+	_, err = tx.ExecContext(ctx, "INSERT INTO app.drained VALUES (1)")
+	noError(t, err)
+
+	mustRunBaton(t, l, primary, "switchover", "--to", candidate, "--wait=false")
+	noError(t, waitStatus(ctx, l, "the switchover has begun", []string{candidate}, func(st api.Status) error {
+		if st.Phase != cluster.PhaseHandoff {
+			return fmt.Errorf("the phase is %s", st.Phase)
+		}
+		return nil
+	}))
+	noError(t, l.Servers.Exec(ctx, candidate, "STOP REPLICA IO_THREAD"))
+	noError(t, tx.Commit())
+	waitUntilPrimary(t, l, candidate)
+	waitSteady(t, l)
+	awaitValue(t, l, candidate, "SELECT COUNT(*) FROM app.drained", "1")
 }
