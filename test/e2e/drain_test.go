@@ -103,9 +103,12 @@ func (r *drainRun) awaitOutput(old, pattern string, args ...string) (out string)
 	return out
 }
 
+// uncertainConns matches the part of a report about connections that Baton cannot judge. The clients count their own errors.
+const uncertainConns = `(\d+\s+connections?\s+(possibly\s+interrupted|in\s+an\s+unknown\s+state)\s+\([^)]*\);\s+)`
+
 // awaitCleanDrain waits for the report of a switchover from old that has interrupted nothing.
 func (r *drainRun) awaitCleanDrain(old, reason string) {
-	r.awaitOutput(old, `(?s)switchover: `+old+` to .*`+reason+`.*no transaction interrupted; \d+ connections drained`, "history", "last")
+	r.awaitOutput(old, `(?s)switchover: `+old+` to .*`+reason+`.*\w  +(no transaction interrupted;\s+|`+uncertainConns+`+)\d+\s+connections\s+drained`, "history", "last")
 }
 
 func (r *drainRun) switchOver() {
@@ -117,7 +120,7 @@ func (r *drainRun) switchOver() {
 
 	r.awaitOutput(old, `\d+ +app +\S+ +idle in a transaction`, "switchover", "--dry-run")
 	noError(t, l.Agents.Switchover(ctx, ""))
-	r.awaitOutput(old, `1 transaction interrupted \(app@\S+ 1\); \d+ connections\s+drained\s+\(app@`, "history", "last")
+	r.awaitOutput(old, `1 transaction interrupted \(app@\S+ 1\);\s+`+uncertainConns+`*\d+\s+connections\s+drained\s+\(app@`, "history", "last")
 	if forgotten.Commit() == nil {
 		t.Error("the transaction that was reported as interrupted has committed")
 	}

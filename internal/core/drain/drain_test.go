@@ -74,7 +74,7 @@ func TestReport_CountsByAccountAndHost(t *testing.T) {
 	var r Report
 	r.Add(conns, []Session{{User: "app", Host: "web1", Port: 1}, {User: "app", Host: "web1", Port: 2}, {User: "php", Host: "web1", Port: 6},
 		{User: "batch", Host: "web1", Port: 3, InTransaction: true}, {Host: "web1", Port: 4, IsInternal: true, IsRunning: true}})
-	if want := "1 transaction interrupted (batch@web1: 1); 2 connections drained (app@web1: 2); 1 connection possibly interrupted (php@web1: 1); 1 connection in an unknown state (?@10.0.0.9: 1)"; r.String() != want {
+	if want := "1 transaction interrupted (batch@web1: 1); 1 connection possibly interrupted (php@web1: 1); 1 connection in an unknown state (?@10.0.0.9: 1); 2 connections drained (app@web1: 2)"; r.String() != want {
 		t.Errorf("got %q, want %q", r, want)
 	}
 	for i := range 100 {
@@ -98,6 +98,19 @@ func TestSample_SessionsStayCurrentOnlyWithoutActivity(t *testing.T) {
 		s := Sample{Conns: []Conn{c}, Sessions: []Session{{}}}
 		if change(&s); s.HasCurrentSessionsOf([]Conn{c}) != (name == "unchanged") {
 			t.Errorf("%s: wrong result", name)
+		}
+	}
+}
+
+func TestReport_SaysNothingWasInterruptedOnlyIfCertain(t *testing.T) {
+	for want, row := range map[string]ClientResult{
+		"no transaction interrupted; 1 connection drained (app@web1: 1)":         {Drained: 1},
+		"1 connection possibly interrupted (app@web1: 1); no connection drained": {PossiblyInterrupted: 1},
+		"1 connection in an unknown state (app@web1: 1); no connection drained":  {Unknown: 1},
+	} {
+		row.User, row.Host = "app", "web1"
+		if got := (Report{row}).String(); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

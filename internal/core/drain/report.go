@@ -94,6 +94,7 @@ func (r Report) Total() ClientResult {
 	return total
 }
 
+// String begins with the worst result. It says that nothing was interrupted only if that is certain.
 func (r Report) String() string {
 	describe := func(noun, verb string, count func(ClientResult) int) string {
 		var clients []string
@@ -111,13 +112,16 @@ func (r Report) String() string {
 		}
 		return fmt.Sprintf("%d %s %s (%s)", total, noun, verb, strings.Join(clients, ", "))
 	}
-	text := describe("transaction", "interrupted", func(c ClientResult) int { return c.Interrupted }) + "; " +
-		describe("connection", "drained", func(c ClientResult) int { return c.Drained })
-	if r.Total().PossiblyInterrupted > 0 {
-		text += "; " + describe("connection", "possibly interrupted", func(c ClientResult) int { return c.PossiblyInterrupted })
+	var parts []string
+	total := r.Total()
+	if total.Interrupted > 0 || total.PossiblyInterrupted+total.Unknown == 0 {
+		parts = append(parts, describe("transaction", "interrupted", func(c ClientResult) int { return c.Interrupted }))
 	}
-	if r.Total().Unknown > 0 {
-		text += "; " + describe("connection", "in an unknown state", func(c ClientResult) int { return c.Unknown })
+	if total.PossiblyInterrupted > 0 {
+		parts = append(parts, describe("connection", "possibly interrupted", func(c ClientResult) int { return c.PossiblyInterrupted }))
 	}
-	return text
+	if total.Unknown > 0 {
+		parts = append(parts, describe("connection", "in an unknown state", func(c ClientResult) int { return c.Unknown }))
+	}
+	return strings.Join(append(parts, describe("connection", "drained", func(c ClientResult) int { return c.Drained })), "; ")
 }
