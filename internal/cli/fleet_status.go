@@ -123,7 +123,7 @@ func (e *Env) fleetProblemLines(s fleet.ClusterSummary, withDetails bool) (lines
 	h := api.Health{Problems: s.Problems}
 	roots := h.RootCauses()
 	for _, p := range roots[:min(len(roots), maxProblemsPerCluster)] {
-		lines = append(lines, e.colorize(severityColors[p.Severity], fmt.Sprintf("  %s: %s", s.Name, problemText(p, s.AgentTime))))
+		lines = append(lines, e.colorize(severityColors[p.Severity], fmt.Sprintf("  %s: %s", s.Name, problemText(withoutProtocolCode(p), s.AgentTime))))
 		effects := slices.DeleteFunc(h.ConsequencesOf(p), func(effect api.Problem) bool { return effect.Severity != reasons.Critical })
 		if withDetails {
 			lines = append(lines, effectAndStepLines(effects, p.Next)...)

@@ -52,7 +52,7 @@ shop     ok        steady    ready         db1        a     4/4    900ms  10.11.
 	if table != want || got.code != exitFailed {
 		t.Errorf("exit code %d, table:\n%s", got.code, table)
 	}
-	wantContains(t, got.stdout, "  billing: db1: node-unreachable", "    effect  awaiting-promises: the election needs", "  search: the baton agent does not respond",
+	wantContains(t, got.stdout, "  billing: db1: node-unreachable", "    effect  the election needs", "  search: the baton agent does not respond",
 		`  crm: paused: by ann: =1+1,"<script>x</script>"'); DROP TABLE t; -- \ [2J 库`, "5 in total: 2 ok, 1 warning, 1 unknown, 1 critical")
 	if strings.Contains(got.stdout, "\x1b") {
 		t.Errorf("the output has a control sequence: %q", got.stdout)

@@ -76,7 +76,7 @@ func promotionText(verb string, p api.SwitchPlan) string {
 func rejectedCandidateLines(p api.SwitchPlan) []labeledLine {
 	var lines []labeledLine
 	for _, a := range p.Rejected {
-		lines = append(lines, labeledLine{"rejected", StripControlChars(fmt.Sprintf("%s: %s", a.Node, timeline.FormatReason(a.Reason, a.Detail)))})
+		lines = append(lines, labeledLine{"rejected", StripControlChars(fmt.Sprintf("%s: %s", a.Node, statusReasonText(a.Reason, a.Detail)))})
 	}
 	return lines
 }

@@ -2,9 +2,11 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/monitor/reasons"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
@@ -39,7 +41,7 @@ func (e *Env) printProblems(b *strings.Builder, h api.Health, now string) {
 		e.printTitle(b, "notices")
 	}
 	for _, p := range h.RootCauses() {
-		fmt.Fprintf(b, "  %s\n", e.colorize(severityColors[p.Severity], fmt.Sprintf("%-8s  %s", p.Severity, problemText(p, now))))
+		fmt.Fprintf(b, "  %s\n", e.colorize(severityColors[p.Severity], fmt.Sprintf("%-8s  %s", p.Severity, problemText(withoutProtocolCode(p), now))))
 		for _, line := range effectAndStepLines(h.ConsequencesOf(p), p.Next) {
 			fmt.Fprintln(b, line)
 		}
@@ -49,7 +51,7 @@ func (e *Env) printProblems(b *strings.Builder, h api.Health, now string) {
 // effectAndStepLines returns the lines below a root cause.
 func effectAndStepLines(effects []api.Problem, steps []api.NextStep) (lines []string) {
 	for _, effect := range effects {
-		lines = append(lines, fmt.Sprintf("    %-6s  %s", "effect", problemText(effect, "")))
+		lines = append(lines, fmt.Sprintf("    %-6s  %s", "effect", problemText(withoutProtocolCode(effect), "")))
 	}
 	for _, step := range steps {
 		lines = append(lines, fmt.Sprintf("    %-6s  %s", step.Kind, StripControlChars(step.String())))
@@ -73,4 +75,26 @@ func problemText(p api.Problem, now string) string {
 		text += fmt.Sprintf(" (began %s ago)", age)
 	}
 	return StripControlChars(text)
+}
+
+// protocolCodes are the reason codes that are named after terms of the protocol. The status shows their
+// text alone; JSON, logs and `baton explain` also have the code.
+var protocolCodes = []cluster.Reason{cluster.AwaitingPromises, cluster.RejectedNoPromise, cluster.ElectionDecided,
+	cluster.ServingWithoutStore, cluster.AckSetEmpty, cluster.AwaitingEpochMarker}
+
+func withoutProtocolCode(p api.Problem) api.Problem {
+	if !slices.Contains(protocolCodes, p.Reason) {
+		return p
+	}
+	if entry, _ := reasons.Explain(p.Reason); p.Detail == "" || p.Detail == api.Withheld {
+		p.Detail = entry.Summary
+	}
+	p.Reason = ""
+	return p
+}
+
+// statusReasonText formats a reason for the summary of the status.
+func statusReasonText(reason cluster.Reason, detail string) string {
+	p := withoutProtocolCode(api.Problem{Reason: reason, Detail: detail})
+	return timeline.FormatReason(p.Reason, p.Detail)
 }

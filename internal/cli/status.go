@@ -168,7 +168,7 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 
 	line("state", recordText(st))
 	if st.Phase != cluster.PhaseSteady { // afterwards, the reason belongs to the last switch
-		line("reason", timeline.FormatReason(st.Reason, st.Detail))
+		line("reason", statusReasonText(st.Reason, st.Detail))
 	}
 	if st.Health.ReachablePrimary() == "" {
 		line("lease", leaseText(st))
@@ -230,7 +230,7 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 		}
 	}
 	if st.Verdict != nil && !isListed(st.Verdict.Reason, st.Verdict.Detail) && (st.HasRecord || st.ObservePlan == nil) { // The observe mode plan already shows why no action is taken.
-		line("no action", timeline.FormatReason(st.Verdict.Reason, st.Verdict.Detail))
+		line("no action", statusReasonText(st.Verdict.Reason, st.Verdict.Detail))
 	}
 	for _, q := range st.Requests {
 		line("request", requestText(q))
@@ -326,7 +326,7 @@ func kernelModeText(nodes []api.NodeStatus) string {
 }
 
 func waitConditionText(w api.WaitCondition) string {
-	text := timeline.FormatReason(w.For, w.Detail)
+	text := statusReasonText(w.For, w.Detail)
 	if w.Node != "" {
 		return string(w.Node) + ", " + text
 	}

@@ -62,7 +62,7 @@ func TestWatch_PrintsOneLinePerChange(t *testing.T) {
 	want := []string{
 		"2026-03-01T03:10:00Z shop: clients can write to db1 (healthy), epoch 7",
 		"2026-03-01T03:10:00Z epoch 8 electing, paused, by db3, lease-expired: db1 has not renewed its lease for 780ms",
-		"2026-03-01T03:10:00Z no action: awaiting-promises: the election needs promises from 2 of db2, db3, or from db1 itself",
+		"2026-03-01T03:10:00Z no action: awaiting-promises: the election needs votes from 2 of db2, db3, or from db1 itself",
 		"2026-03-01T03:10:00Z db2: replication-broken: error 1236",
 		"2026-03-01T03:10:00Z db2: not-realtime",
 		"2026-03-01T03:10:00Z request switchover-x refused: request-refused: a failover or switchover is already in progress",

@@ -158,7 +158,7 @@ func (h *Host) performDatabaseStep(ctx context.Context, s reconcile.Step) (node.
 	case reconcile.StepBlockReplication:
 		if s.EmptiesAckSet {
 			if err := h.Database.CheckCanStopWaitingForAcks(ctx); err != nil {
-				return node.StepResult{}, fmt.Errorf("the last replicas stay in the ack set, because the agent could not turn semi-sync off afterwards: %w", err)
+				return node.StepResult{}, fmt.Errorf("commits keep waiting for the last replicas, because the agent could not turn semi-sync off afterwards: %w", err)
 			}
 		}
 		return h.blockReplicationTo(ctx, s.Nodes)

@@ -150,7 +150,7 @@ func BrokenCluster() api.Snapshot {
 	s.Store = api.StoreStatus{Leader: "w1", Members: 4, Healthy: 3, Detail: "db1: connection refused"}
 	s.Waiting = []api.WaitCondition{{For: cluster.AwaitingPromises, Node: "db3", Detail: "its server is stopped"}}
 	s.Verdict = api.Verdict{Reason: cluster.AwaitingPromises,
-		Detail: "the election needs promises from 2 of db2, db3, or from db1 itself"}
+		Detail: "the election needs votes from 2 of db2, db3, or from db1 itself"}
 	s.Requests = []cluster.Request{{SchemaVersion: 1, ID: "switchover-x", Kind: cluster.RequestSwitchover, To: "db2",
 		By: "ann@db2", Refused: "a failover or switchover is already in progress"}}
 	s.Preview = &api.SwitchPreview{
@@ -189,7 +189,7 @@ func ObserveModePrimaryDown() api.Snapshot {
 		Changes:   true, Reason: cluster.PrimaryResigned,
 		Detail: "the server of db1 is stopped, and its agent would resign immediately",
 		Failover: &api.SwitchPlan{Candidate: "db2", DecidedBy: cluster.RejectedFartherSite, Rejected: []api.RejectedCandidate{
-			{Node: "db1", Reason: cluster.RejectedNoPromise, Detail: "it has not stopped replication and promised yet"},
+			{Node: "db1", Reason: cluster.RejectedNoPromise, Detail: "it has not voted in the election"},
 			{Node: "db3", Reason: cluster.RejectedFartherSite, Detail: `site "b" is less preferred than "a"`}}},
 		DataLossRisk: "commits on db1 do not wait for an acknowledgement",
 	}

@@ -90,7 +90,7 @@ func (r *evaluatedReplica) rejectIfIneligible(e Election) {
 	case e.Service:
 		r.rejectIneligibleServiceNode(e)
 	case !planned && r.Promise == nil:
-		r.reject(cluster.RejectedNoPromise, "it has not stopped replication and promised yet")
+		r.reject(cluster.RejectedNoPromise, "it has not voted in the election")
 	case !r.Errant.IsZero() && !force:
 		r.reject(cluster.RejectedDiverged, "it has errant transactions: "+r.Errant.String())
 	case r.HoldReason != "" && r.Errant.IsZero():
@@ -102,7 +102,7 @@ func (r *evaluatedReplica) rejectIfIneligible(e Election) {
 	case s.LoginError != "":
 		r.reject(cluster.RejectedServerDown, "its server refuses the agent's login: "+s.LoginError)
 	case !planned && r.hasRestartedSinceVote():
-		r.reject(cluster.RejectedRestarted, "its server restarted after its promise, and it has not promised again")
+		r.reject(cluster.RejectedRestarted, "its server restarted after its vote, and it has not voted again")
 	case !s.BinLog:
 		r.reject(cluster.RejectedNoBinLog, "its binary log is disabled")
 	case !s.LogUpdates:

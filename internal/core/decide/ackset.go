@@ -82,7 +82,7 @@ func shrinkAckSet(w World, q cluster.AckQuorum) Outcome {
 		return Outcome{}
 	}
 	if !may {
-		return noChange(cluster.AckSetLeft, fmt.Sprintf("%s cannot leave the ack set until %s has the transactions that it acknowledged",
+		return noChange(cluster.AckSetLeft, fmt.Sprintf("%s stays a semi-sync replica until %s has the transactions that it acknowledged",
 			formatNames(cut), formatNames(rest)))
 	}
 	next := w.Record

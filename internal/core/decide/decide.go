@@ -162,7 +162,7 @@ func decideInPromotingPhase(w World, now cluster.Instant) Outcome {
 		if out := startAutomaticRejoin(w, now); out.Next != nil { // see mayRewindToUnblockPromotion
 			return out
 		}
-		return noChangeWithMessage(cluster.AwaitingEpochMarker, cluster.NewMessage("marker-unacknowledged", "%s serves; no replica has acknowledged its epoch marker yet", c))
+		return noChangeWithMessage(cluster.AwaitingEpochMarker, cluster.NewMessage("marker-unacknowledged", "%s serves; no replica has acknowledged its first write yet", c))
 	}
 	grace := w.PhaseStartedAt.Add(w.Settings.PromoteStallTimeout)
 	if f.EndpointsEpoch != r.Epoch && now < grace {

@@ -52,14 +52,14 @@ func decideInElectingPhase(w World, now cluster.Instant) Outcome {
 	if until := w.PhaseStartedAt.Add(w.Settings.GracePeriod()); now < until && !w.Record.Force && w.isLastResortCandidate(choice.Winner) {
 		if n := w.findBetterCandidateNotYetVoted(promised, now); n != "" {
 			return noChange(cluster.AwaitingPromises, fmt.Sprintf(
-				"%s is a candidate of last resort; waiting for the promise of %s", choice.Winner, n)).withWakeupTime(until)
+				"%s is a candidate of last resort; waiting for the vote of %s", choice.Winner, n)).withWakeupTime(until)
 		}
 	}
 
 	if until := w.PhaseStartedAt.Add(w.Settings.GracePeriod()); now < until && !w.Record.Force && choice.DecidedBy != cluster.RequestedByOperator &&
 		!w.Settings.IsAtPrimarySite(w.Record.Previous, choice.Winner) {
 		if n := w.findSameSiteCandidateNotYetVoted(promised, now); n != "" {
-			return noChange(cluster.AwaitingPromises, fmt.Sprintf("%s could serve; waiting for the promise of %s, which is at the same site as %s",
+			return noChange(cluster.AwaitingPromises, fmt.Sprintf("%s could serve; waiting for the vote of %s, which is at the same site as %s",
 				choice.Winner, n, w.Record.Previous)).withWakeupTime(until)
 		}
 	}
@@ -71,7 +71,7 @@ func decideInElectingPhase(w World, now cluster.Instant) Outcome {
 	detail := fmt.Sprintf("%s chosen", choice.Winner)
 	if w.Record.Force {
 		next.ForcedEpoch = next.Epoch
-		detail = fmt.Sprintf("%s, forced by the operator with promises from %s only", detail, formatNames(promised))
+		detail = fmt.Sprintf("%s, forced by the operator with votes from %s only", detail, formatNames(promised))
 	}
 	o := replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.ElectionDecided, detail)
 	o.Choice, o.Loss = &choice, &verdict
@@ -107,7 +107,7 @@ func awaitVotesCoveringAckedWrites(w World, votedNodes []cluster.NodeName, now c
 	if until := w.PhaseStartedAt.Add(w.Settings.PromiseWait); now < until && !w.Record.Force &&
 		w.shouldAwaitHealthyOldPrimary(votedNodes, now) {
 		return noChange(cluster.AwaitingPromises, fmt.Sprintf(
-			"waiting for the promise of %s, which is healthy although it lost its lease", w.Record.Previous)).withWakeupTime(until)
+			"waiting for the vote of %s, which is healthy although it lost its lease", w.Record.Previous)).withWakeupTime(until)
 	}
 
 	if until := w.PhaseStartedAt.Add(maxRestartWait); now < until && !w.Record.Force && w.isHungPrimaryNeededAsReplica(votedNodes, now) {
@@ -290,7 +290,7 @@ func (w World) nodesWithValidVote(votedNodes []cluster.NodeName, now cluster.Ins
 // describeMissingVotes explains which nodes must still vote before the election can be decided.
 func describeMissingVotes(w World, q cluster.AckQuorum, votedNodes []cluster.NodeName, now cluster.Instant) *cluster.Message {
 	if len(q.Members) == 0 {
-		return cluster.NewMessage("needs-primary-vote", "no replica acknowledged %s's last writes, so only its own data may be elected; it has not promised yet", q.Primary)
+		return cluster.NewMessage("needs-primary-vote", "no replica acknowledged %s's last writes, so only its own data may be elected; it has not voted", q.Primary)
 	}
 	for _, m := range q.Members {
 		if w.hasDiscardedOnlyCopy(q, m) {
@@ -308,13 +308,13 @@ func describeMissingVotes(w World, q cluster.AckQuorum, votedNodes []cluster.Nod
 	missing := cluster.JoinMessages(", ", nodes...)
 	if lost := w.rebootedAckMembers(q); len(lost) > 0 {
 		missing = cluster.JoinMessages("; ", missing,
-			cluster.NewMessage("voters-rebooted", "%s restarted and may have lost their relay logs, so %s must promise too", formatNames(lost), q.Primary))
+			cluster.NewMessage("voters-rebooted", "%s restarted and may have lost their relay logs, so %s must vote too", formatNames(lost), q.Primary))
 	}
 
 	if q.Primary == "" { // a new cluster, or one that `baton recover` continues
 		return cluster.NewMessage("needs-all-votes", "this election needs the positions of all of %s; missing: %s", formatNames(q.Members), missing)
 	}
-	return cluster.NewMessage("needs-votes", "commits of %s in epoch %d were acknowledged by %s; the election needs promises from %d of them, or from %s itself; missing: %s",
+	return cluster.NewMessage("needs-votes", "commits of %s in epoch %d were acknowledged by %s; the election needs votes from %d of them, or from %s itself; missing: %s",
 		q.Primary, q.Epoch, formatNames(q.Members), q.RequiredVoteCount(), q.Primary, missing)
 }
 

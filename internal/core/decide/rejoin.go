@@ -375,7 +375,7 @@ func (w World) chooseDonor(q cluster.Request, now cluster.Instant) (donor cluste
 	case c[3] == 0:
 		choiceReason = "a replica that is never promoted"
 	case c[4] == 0:
-		choiceReason = "a replica outside the ack set"
+		choiceReason = "an asynchronous replica"
 	default:
 		choiceReason = "a replica"
 	}

@@ -260,7 +260,7 @@ func handleFailoverRequest(w World, q cluster.Request) Outcome {
 	switch {
 	case r.Phase == cluster.PhaseFencing || r.Phase == cluster.PhaseElecting:
 		if !q.Force && !w.Settings.NeedsOperatorToPromote(q.To, r.Previous) && !w.isElectionLimitedByPause() {
-			why := cluster.NewMessage("failover-in-progress", "a failover is already in progress (%s at epoch %d); --force decides it with the available promises", r.Phase, r.Epoch)
+			why := cluster.NewMessage("failover-in-progress", "a failover is already in progress (%s at epoch %d); --force decides it with the available votes", r.Phase, r.Epoch)
 			if !w.Settings.Service {
 				why = cluster.NewMessage("force-may-lose-writes", "%s and may lose acknowledged writes", why)
 			}

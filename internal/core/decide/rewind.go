@@ -58,7 +58,7 @@ func rewindForForcedElection(w World, votedNodes []cluster.NodeName, now cluster
 			continue
 		}
 		if f.HoldReason == "" && !slices.Contains(votedNodes, r.Candidate) {
-			return noChange(cluster.AwaitingPromises, fmt.Sprintf("waiting for the promise of %s", n))
+			return noChange(cluster.AwaitingPromises, fmt.Sprintf("waiting for the vote of %s", n))
 		}
 		q := cluster.Request{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinRewind}
 		failed := r.Rejoin != nil && r.Rejoin.Node == n // the node's rejoin has already failed
@@ -94,7 +94,7 @@ func rewindNoOpTransactions(w World, neededVoters, votedNodes []cluster.NodeName
 			continue
 		}
 		if PlanRejoin(w, cluster.Request{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinRewind}, now).Refused == "" {
-			return startRewindDuringElection(w, n, "because the election needs its promise and no data changed")
+			return startRewindDuringElection(w, n, "because the election needs its vote and no data changed")
 		}
 	}
 	return Outcome{}

@@ -39,7 +39,7 @@ func TestElection_RewindsWhenAllReplicasAreOnHold(t *testing.T) {
 			newWorld(both(undoable), gone, forced, editRecord(func(r *cluster.Record) { r.Candidate = "db3" })), "rewind of db3",
 			""},
 		"the election waits for a replica that has not diverged": {
-			newWorld(withDivergence("db3"), withErrantReport("db3", undoable), gone, forced), "", "waiting for the promise of db2"},
+			newWorld(withDivergence("db3"), withErrantReport("db3", undoable), gone, forced), "", "waiting for the vote of db2"},
 		"the second replica is rewound after the first fails": {
 			newWorld(both(undoable), gone, forced, withRejoin("db2"), withRejoinResult("db2", "half-way")), "rewind of db3", ""},
 		"one rewind at a time": {newWorld(both(undoable), gone, forced, withRejoin("db2")), "",

@@ -27,7 +27,7 @@ func checkAckQuorums(e Evidence) (found risks) {
 		found.add(cluster.EvidenceMissing, "", "the surviving nodes have no record of which replicas acknowledged")
 	}
 	if e.Forced {
-		found.add(cluster.FailoverRequested, "", "the operator forced the election, so it did not wait for missing promises")
+		found.add(cluster.FailoverRequested, "", "the operator forced the election, so it did not wait for missing votes")
 		return found
 	}
 	for _, q := range quorums {
@@ -114,7 +114,7 @@ func checkCommitsWaited(e Evidence) (found risks) {
 				found.add(cluster.AwaitingPromises, "", "%s rebooted or restarted, and may have lost the latest transactions", q.Primary)
 			}
 		case f.UnprotectedEpoch >= q.Epoch:
-			found.add(cluster.SemiSyncOff, q.Primary, "commits on %s did not wait for the ack set before it failed", q.Primary)
+			found.add(cluster.SemiSyncOff, q.Primary, "commits on %s did not wait for the semi-sync replicas before it failed", q.Primary)
 		case isWatched, len(q.Members) == 0:
 		case e.Situation == Forecast && f.Server.SemiSyncSource.IsEnforced() && !f.Server.ShutDown:
 			// An agent of an earlier version observes only the semi-sync settings.

@@ -96,7 +96,7 @@ func (n *Node) updateDatabaseConditions(f cluster.Fact, self cluster.Node, servi
 			r.Primary)
 		setIf(cluster.SemiSyncUnexpectedReplica, n.Cache.RecordRev != 0 && up && srv.Replica.SemiSync &&
 			!reconcile.ShouldSendSemiSyncAcks(r, n.Settings, n.Self),
-			"this server acknowledges although it is not in the ack set, so the primary blocks its replication; this node only observes and does not disable semi-sync (SET GLOBAL rpl_semi_sync_slave_enabled = OFF, on MySQL rpl_semi_sync_replica_enabled, then restart the receiver)")
+			"this server acknowledges although Baton has not chosen it as a semi-sync replica, so the primary blocks its replication; this node only observes and does not disable semi-sync (SET GLOBAL rpl_semi_sync_slave_enabled = OFF, on MySQL rpl_semi_sync_replica_enabled, then restart the receiver)")
 		return
 	}
 

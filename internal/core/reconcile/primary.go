@@ -194,7 +194,7 @@ func planServingClients(in Input, plan *Plan) {
 	}
 
 	if srv.RejectsClientWrites() && hasUnexpectedAckers {
-		plan.WaitReason = "blocking replication to replicas that might acknowledge but are not in the ack set"
+		plan.WaitReason = "blocking replication to replicas that might acknowledge but were not chosen as semi-sync replicas"
 		return
 	}
 	if srv.RejectsClientWrites() && want && !srv.SemiSyncSource.IsEnforced() {

@@ -47,7 +47,7 @@ func planRejoin(in Input, plan *Plan) bool {
 		plan.WaitReason = fmt.Sprintf("%s: it stops receiving first", j)
 		plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
 	case reliedOn && !rewindsNow:
-		plan.WaitReason = fmt.Sprintf("%s: it has to leave the ack set first", j)
+		plan.WaitReason = fmt.Sprintf("%s: commits must first stop waiting for it", j)
 	case up && srv.Replica.SemiSync && !isRecloning:
 		plan.addStep(LaneServer, Step{StepKind: StepSemiSyncReplica, On: false})
 	case j.Method == cluster.RejoinAsIs:

@@ -215,7 +215,7 @@ func planChangingSource(in Input, want replicationTarget, plan *Plan) {
 		if srv.Replica.SemiSync && !srv.Replica.Started {
 			plan.addStep(LaneServer, Step{StepKind: StepSemiSyncReplica, On: false})
 		}
-		plan.WaitReason = fmt.Sprintf("it has lost its own transactions %s, and recovers them once it is in the ack set", want.lost)
+		plan.WaitReason = fmt.Sprintf("it has lost its own transactions %s, and recovers them once it is a semi-sync replica", want.lost)
 	case want.blocked || !planRefusalBackoff(in, want.source, plan):
 		plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: want.source, On: want.acknowledge || !want.lost.IsZero()})
 	}

@@ -156,7 +156,7 @@ func nodeProblemReasons() []Entry {
 			"durability.mode is lossless and the ack set is not empty, but the server reports that semi-synchronous replication is off.",
 			"Baton enables semi-synchronous replication again.",
 			"Find out what disabled semi-synchronous replication: an option file, a script or an operator (SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync%'). Transactions committed in the meantime may be lost in a failover."},
-		{cluster.SemiSyncUnexpectedReplica, Critical, "A replica outside the ack set acknowledges commits.",
+		{cluster.SemiSyncUnexpectedReplica, Critical, "An unexpected replica acknowledges commits.",
 			"The primary has more acknowledging replicas than the ack set in the cluster record: a server outside the cluster, or one that was removed from the set. A node in observe mode reports this about itself if its server still acknowledges with its previous setting.",
 			"That server does not vote in elections. A failover can therefore lose a commit that no other replica has acknowledged. Baton does not guarantee a lossless failover, reports such commits as possibly acknowledged, and applies rejoin.acknowledged to them. Baton disconnects the replica only if durability.disconnect_foreign_replicas is set.",
 			"Run the statements from the message on that replica. They run SET GLOBAL rpl_semi_sync_slave_enabled = OFF (MySQL: rpl_semi_sync_replica_enabled), then restart its replication. Remove the setting from its option file."},

@@ -54,7 +54,7 @@ func noActionReasons() []Entry {
 			"This site alone has a majority of the nodes. All agents of the site have restarted, or have seen no valid lease for 30 s. No node of another site has reported since then. If the witness shares a host with another node, each host counts as a site.",
 			"Baton elects no primary, because an operator may have recovered the cluster at another site in the meantime. The election continues as soon as a node of another site reports.",
 			"Restore the link to the other site. If that site is down and you are certain that no operator has run `baton recover` there, run `baton failover --force`."},
-		{cluster.AwaitingPromises, Critical, "An election needs promises from more nodes.",
+		{cluster.AwaitingPromises, Critical, "An election needs votes from more nodes.",
 			"The message lists the nodes that acknowledged commits in each epoch. It also says which nodes have not voted (sent an election promise), and why.",
 			"Baton waits. Without the missing nodes, Baton cannot know whether an acknowledged write would be lost. No server is writable in the meantime.",
 			"If the wait lasts more than a second or two, restore the server and agent of one of the missing nodes. The vote of the old primary alone is also enough. " +
@@ -69,7 +69,7 @@ func noActionReasons() []Entry {
 			"Baton waits while clients keep writing: up to timing.catch_up for a candidate that is catching up, then up to timing.handoff. After these timeouts, Baton abandons the switchover and changes nothing.",
 			"No action is needed. To speed up the switchover, end the long transactions that it waits for."},
 		{cluster.AwaitingEpochMarker, Warning,
-			"The new primary is serving, but no replica has acknowledged its epoch marker.",
+			"The new primary is serving, but no replica has acknowledged its first write.",
 			"In lossless mode, the ack set must receive the epoch marker (a transaction that Baton writes on each new primary). Until the ack set has the marker, an election also needs the votes that the previous epoch required.",
 			"Baton attaches the other nodes as replicas as soon as they are available. Client commits wait for an acknowledgement or proceed without one, according to durability.alone.",
 			"Restore a replica: start its server, and check why it does not replicate (`baton status`)."},
