@@ -114,3 +114,20 @@ func TestHealth_SummaryNamesMissingEvidence(t *testing.T) {
 		}
 	}
 }
+
+func TestDistinctEffectsOf_OmitsRepetitions(t *testing.T) {
+	forecast := func(r cluster.Reason) api.Problem { return api.Problem{CausedBy: 1, Reason: r, IsForecast: true} }
+	root := api.Problem{ID: 1, Reason: cluster.Diverged}
+	for want, problems := range map[string][]api.Problem{
+		"ack-set-empty;held;": {forecast(cluster.AwaitingPromises), {CausedBy: 1, Reason: cluster.AckSetEmpty}, {CausedBy: 1, Reason: cluster.RejectedOnHold, Detail: "errant"}},
+		"no-store-quorum;":    {forecast(cluster.NoStoreQuorum), forecast(cluster.NoLeaseQuorum)},
+	} {
+		got := ""
+		for _, p := range (api.Health{Problems: problems}).DistinctEffectsOf(root) {
+			got += string(p.Reason) + p.Detail + ";"
+		}
+		if got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

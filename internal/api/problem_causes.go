@@ -39,6 +39,25 @@ func (h Health) ConsequencesOf(root Problem) []Problem {
 	return slices.DeleteFunc(slices.Clone(h.Problems), func(p Problem) bool { return p.CausedBy != root.ID })
 }
 
+// DistinctEffectsOf returns the consequences of a root cause without repetitions. The forecasts all concern
+// the next failover, so one is enough, and none is needed beside the current effect of a missing replica.
+func (h Health) DistinctEffectsOf(root Problem) (effects []Problem) {
+	all := h.ConsequencesOf(root)
+	omitsForecasts := slices.ContainsFunc(append(all, root), func(p Problem) bool {
+		return !p.IsForecast && (p.Reason == cluster.AckSetEmpty || p.Reason == cluster.NoRemoteAck)
+	})
+	for _, p := range all {
+		if p.IsForecast && omitsForecasts {
+			continue
+		}
+		if p.Reason == cluster.RejectedOnHold && root.Reason == cluster.Diverged { // its detail is the root cause
+			p.Detail, p.Message = "", nil
+		}
+		effects, omitsForecasts = append(effects, p), omitsForecasts || p.IsForecast
+	}
+	return effects
+}
+
 // linkCauses assigns each consequence to its root cause, which gets the worst severity of both.
 func (h *Health) linkCauses(st Status) {
 	for i := range h.Problems {

@@ -67,6 +67,11 @@ func (s NextStep) isRemedy() bool {
 	return s.Kind == StepRepair || s.Kind == StepManual || s.Kind == StepWait
 }
 
+// SafeSteps returns the next steps without the last resorts.
+func (p Problem) SafeSteps() []NextStep {
+	return slices.DeleteFunc(slices.Clone(p.Next), func(s NextStep) bool { return s.Kind == StepLastResort })
+}
+
 // addNextSteps gives every root cause a remedy.
 func (h *Health) addNextSteps(st Status) {
 	for i, p := range h.Problems {

@@ -42,7 +42,7 @@ func (e *Env) printProblems(b *strings.Builder, h api.Health, now string) {
 	}
 	for _, p := range h.RootCauses() {
 		fmt.Fprintf(b, "  %s\n", e.colorize(severityColors[p.Severity], fmt.Sprintf("%-8s  %s", p.Severity, problemText(withoutProtocolCode(p), now))))
-		for _, line := range effectAndStepLines(h.ConsequencesOf(p), p.Next) {
+		for _, line := range effectAndStepLines(h.DistinctEffectsOf(p), p.Next) {
 			fmt.Fprintln(b, line)
 		}
 	}

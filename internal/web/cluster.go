@@ -31,6 +31,7 @@ type clusterView struct {
 type problemView struct {
 	api.Problem
 	Consequences     []api.Problem
+	Effects          []api.Problem // the consequences that are shown outside the details
 	Acknowledgements []api.Acknowledgement
 	// Unacknowledged are the nodes on which this user can still acknowledge the problem.
 	Unacknowledged []cluster.NodeName
@@ -66,7 +67,7 @@ func (s *webUI) snapshotAge(snap api.Snapshot) time.Duration {
 }
 
 func (s *webUI) newProblemView(p api.Problem, c *clusterView) problemView {
-	view := problemView{Problem: p, Consequences: c.Health.ConsequencesOf(p)}
+	view := problemView{Problem: p, Consequences: c.Health.ConsequencesOf(p), Effects: c.Health.DistinctEffectsOf(p)}
 	if !c.role.Allows(auth.Viewer) {
 		view.Next = nil // the commands are withheld
 	}

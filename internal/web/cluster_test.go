@@ -3,6 +3,7 @@ package web
 import (
 	"bufio"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -128,9 +129,9 @@ func TestSwitchPage_ShowsDataLossBesideOutage(t *testing.T) {
 	wantInOrder(t, mustGet(t, at+"/switch?epoch=8", tokens[auth.Viewer]), "Write outage", "Data loss", "may have seen 0-1-9 commit", "Timeline")
 }
 
-func TestClusterPage_ShowsRecoveryCommandBelowBanner(t *testing.T) {
+func TestClusterPage_ShowsSafeCommandBeforeRecoveryCommand(t *testing.T) {
 	_, at := startSite(t, apitest.QuorumLost(), func(*Options) {})
-	wantInOrder(t, mustGet(t, at+"/", ""), `class="banner"`, "This host has no quorum", "baton recover --lost", "<h2>Problems</h2>", "Topology")
+	wantInOrder(t, mustGet(t, at+"/", ""), `class="banner"`, "<h2>Problems</h2>", "systemctl start baton", "<details>", "This host has no quorum", "baton recover --lost", "Topology")
 }
 
 func TestCommands_SelectTheClusterOnASharedHost(t *testing.T) {
@@ -196,5 +197,16 @@ func TestFirstPageLoad_IsSmallerThan150kB(t *testing.T) {
 	}
 	if t.Logf("the first view has %d bytes", size); size > 150_000 {
 		t.Error("the first view is too large")
+	}
+}
+
+func TestClusterPage_ShowsStepsButNoProtocolTermsOutsideDetails(t *testing.T) {
+	folded, tags := regexp.MustCompile(`(?s)<details>.*?</details>`), regexp.MustCompile(`<[^>]*>`)
+	for step, s := range map[string]api.Snapshot{"SHOW REPLICA STATUS": apitest.ReplicasBroken(), "systemctl start baton": apitest.BrokenCluster(), "baton resume": apitest.PausedWithPrimaryDown()} {
+		_, at, tokens := startWithTokens(t, s)
+		text := tags.ReplaceAllString(folded.ReplaceAllString(mustGet(t, at+"/", tokens[auth.Viewer]), ""), "")
+		if term := regexp.MustCompile(`(?i)promise|ack.set|epoch marker`).FindString(text); term != "" || !strings.Contains(text, step) {
+			t.Errorf("want %q, and not %q:\n%s", step, term, text)
+		}
 	}
 }
