@@ -106,3 +106,8 @@ func (st Status) MaySkipWrites() bool {
 	r := st.Readiness
 	return r != nil && r.MayLoseWrites && slices.ContainsFunc(r.Reasons, func(why cluster.ReadinessReason) bool { return why.Reason == cluster.ClonedServer })
 }
+
+// IsLosslessSuspended reports whether commits need no acknowledgement although the mode is lossless.
+func (st Status) IsLosslessSuspended() bool {
+	return st.Acks.Durability == cluster.Lossless && len(st.Acks.Members) == 0 && st.Health.WritablePrimary != ""
+}

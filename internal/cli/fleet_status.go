@@ -126,7 +126,7 @@ func (e *Env) fleetProblemLines(s fleet.ClusterSummary, withDetails bool) (lines
 		lines = append(lines, e.colorize(severityColors[p.Severity], fmt.Sprintf("  %s: %s", s.Name, problemText(withoutProtocolCode(p), s.AgentTime))))
 		effects := slices.DeleteFunc(h.ConsequencesOf(p), func(effect api.Problem) bool { return effect.Severity != reasons.Critical })
 		if withDetails {
-			lines = append(lines, effectAndStepLines(effects, p.Next)...)
+			lines = append(lines, e.effectAndStepLines(effects, p.Next)...)
 		}
 	}
 	if more := len(roots) - maxProblemsPerCluster; more > 0 {

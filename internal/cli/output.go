@@ -81,6 +81,24 @@ func (e *Env) colorize(color, text string) string {
 	return "\x1b[" + color + "m" + text + "\x1b[0m"
 }
 
+// wrapToTerminal returns prefix and text. On a terminal, a long text continues below its own start.
+func (e *Env) wrapToTerminal(prefix, text string) string {
+	const minTextWidth = 30
+	if !e.IsTerminal || e.width == nil || e.width() < len(prefix)+minTextWidth {
+		return prefix + text
+	}
+	words := strings.Split(text, " ")
+	lines, room := []string{words[0]}, e.width()-len(prefix)
+	for _, word := range words[1:] {
+		if last := &lines[len(lines)-1]; len(*last)+1+len(word) <= room {
+			*last += " " + word
+		} else {
+			lines = append(lines, word)
+		}
+	}
+	return prefix + strings.Join(lines, "\n"+strings.Repeat(" ", len(prefix)))
+}
+
 // StripControlChars removes terminal control characters from s. This is needed because much of
 // Baton's output contains error messages from database servers.
 func StripControlChars(s string) string { return timeline.ReplaceControlChars(s) }

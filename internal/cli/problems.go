@@ -41,17 +41,17 @@ func (e *Env) printProblems(b *strings.Builder, h api.Health, now string) {
 		e.printTitle(b, "notices")
 	}
 	for _, p := range h.RootCauses() {
-		fmt.Fprintf(b, "  %s\n", e.colorize(severityColors[p.Severity], fmt.Sprintf("%-8s  %s", p.Severity, problemText(withoutProtocolCode(p), now))))
-		for _, line := range effectAndStepLines(h.DistinctEffectsOf(p), p.Next) {
+		fmt.Fprintln(b, e.colorize(severityColors[p.Severity], e.wrapToTerminal(fmt.Sprintf("  %-8s  ", p.Severity), problemText(withoutProtocolCode(p), now))))
+		for _, line := range e.effectAndStepLines(h.DistinctEffectsOf(p), p.Next) {
 			fmt.Fprintln(b, line)
 		}
 	}
 }
 
-// effectAndStepLines returns the lines below a root cause.
-func effectAndStepLines(effects []api.Problem, steps []api.NextStep) (lines []string) {
+// effectAndStepLines returns the lines below a root cause. Steps are not wrapped, so that they can be pasted.
+func (e *Env) effectAndStepLines(effects []api.Problem, steps []api.NextStep) (lines []string) {
 	for _, effect := range effects {
-		lines = append(lines, fmt.Sprintf("    %-6s  %s", "effect", problemText(withoutProtocolCode(effect), "")))
+		lines = append(lines, e.wrapToTerminal("    effect  ", problemText(withoutProtocolCode(effect), "")))
 	}
 	for _, step := range steps {
 		lines = append(lines, fmt.Sprintf("    %-6s  %s", step.Kind, StripControlChars(step.String())))

@@ -49,17 +49,8 @@ func (e *Env) findServiceCluster(cmd *cobra.Command) (name string, isService boo
 
 // printServiceTable prints the nodes of a service cluster.
 func printServiceTable(b *strings.Builder, st api.Status) {
-	fmt.Fprintln(b)
-	w := NewTable(b)
-	fmt.Fprintln(w, "NODE\tROLE\tSITE\tSERVICE\tCHECKS\tVIPS\tLAST SEEN")
-	for _, r := range nodesBySite(st) {
-		columns := []string{DashIfEmpty(r.ListeningText()), DashIfEmpty(healthChecksText(r)), DashIfEmpty(addressesText(r))}
-		if r.RuntimeRole == api.RoleUnreachable { // The last report of an unreachable node may be outdated, so hide its values.
-			columns = []string{"?", "?", "?"}
-		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Name, st.RoleName(r.RuntimeRole), DashIfEmpty(r.Site), strings.Join(columns, "\t"), agentLastSeenText(r))
-	}
-	w.Flush() // writing to a strings.Builder cannot fail
+	printNodes(b, st, []nodeColumn{reportedColumn(st, "SERVICE", api.NodeStatus.ListeningText),
+		reportedColumn(st, "CHECKS", healthChecksText), reportedColumn(st, "VIPS", addressesText)})
 }
 
 // maxCheckDetail is the maximum length, in characters, of a health check's message in the table of

@@ -39,7 +39,8 @@ known to lag by at most --max-lag plus its configured delay. After two minutes (
 
 In the table of nodes, SOURCE is the node that a server replicates from, and TX BEHIND is
 the number of transactions that it lacks. ACKS shows whether it acknowledges commits, GATE
-which clients its firewall admits, and LAST SEEN when its agent last reported.
+which clients its firewall admits, and LAST SEEN when its agent last reported. The last two
+appear only if a gate is unusual or a report is old. An outdated value is shown as "?".
 
 With several sites, a second table shows the VIPs of each site, its round trip from the
 primary, and what would happen if it were lost now. "baton explain" gives the reasons.
@@ -162,7 +163,7 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 	}
 	line := func(name, text string) {
 		if text != "" {
-			fmt.Fprintf(b, "  %-12s %s\n", name, text)
+			fmt.Fprintln(b, e.wrapToTerminal(fmt.Sprintf("  %-12s ", name), text))
 		}
 	}
 
@@ -236,15 +237,17 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 		line("request", requestText(q))
 	}
 	if l := st.LastSwitch; l != nil {
-		line("last switch", StripControlChars(lastPrimaryChangeText(*l, st.Terminology())))
+		event, result := lastPrimaryChangeText(*l, st.Terminology())
+		line("last switch", StripControlChars(event))
+		line("", StripControlChars(result))
 	}
 }
 
-func lastPrimaryChangeText(l api.SwitchSummary, terms cluster.MessageTerminology) string {
+func lastPrimaryChangeText(l api.SwitchSummary, terms cluster.MessageTerminology) (event, result string) {
+	history := fmt.Sprintf("; baton history %d", l.Epoch)
 	outage := l.OutageText() + terms.SelectMessage(" without writes", " without service")
 	if l.Ongoing {
-		return fmt.Sprintf("%s from %s since %s, %s so far (%s); baton history %d", l.Kind, l.From,
-			timeline.FormatTimestamp(l.At), outage, l.Reason, l.Epoch)
+		return fmt.Sprintf("%s from %s since %s", l.Kind, l.From, timeline.FormatTimestamp(l.At)), fmt.Sprintf("%s so far (%s)", outage, l.Reason) + history
 	}
 	text := string(l.Kind)
 	if l.To != "" { // the history may not name the new primary yet
@@ -253,12 +256,12 @@ func lastPrimaryChangeText(l api.SwitchSummary, terms cluster.MessageTerminology
 	text += " at " + timeline.FormatTimestamp(l.At)
 	switch l.Kind {
 	case timeline.KindBootstrap:
+		return text + history, ""
 	case timeline.KindRecovery: // an older agent gives it the reason of a bootstrap
-		text += ", " + outage
+		return text, outage + history
 	default:
-		text += fmt.Sprintf(", %s (%s)", outage, l.Reason)
+		return text, fmt.Sprintf("%s (%s)", outage, l.Reason) + history
 	}
-	return text + fmt.Sprintf("; baton history %d", l.Epoch)
 }
 
 func leaseText(st api.Status) string {
@@ -280,6 +283,8 @@ func durabilityText(st api.Status) string {
 		return "asynchronous: a failover may lose the newest transactions"
 	case st.MaySkipWrites():
 		return "at risk: a cloned server can skip acknowledged writes"
+	case st.IsLosslessSuspended():
+		return "asynchronous until a replica acknowledges commits"
 	case len(a.Members) == 0:
 		return fmt.Sprintf("%s, but no replica acknowledges: only %s's data may be elected", a.Durability, cmp.Or(st.Primary, "the last primary"))
 	default:

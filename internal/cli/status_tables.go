@@ -9,22 +9,88 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-func printNodeTable(b *strings.Builder, st api.Status) {
+// maxReportAge is the age from which the table marks a node's report as old.
+const maxReportAge = 2 * time.Second
+
+// isReportOutdated reports whether the values in the last report of a node are probably wrong now.
+func isReportOutdated(st api.Status, r api.NodeStatus) bool {
+	return r.RuntimeRole == api.RoleUnreachable || r.Serving != 0 && r.Serving < st.Epoch && r.Name != st.Primary
+}
+
+// A nodeColumn is a column in the table of nodes.
+type nodeColumn struct {
+	title string
+	text  func(api.NodeStatus) string
+}
+
+// printNodes prints a table of the nodes. It omits SITE if no node has one, and LAST SEEN if no report is old.
+func printNodes(b *strings.Builder, st api.Status, columns []nodeColumn) {
+	isOld := func(r api.NodeStatus) bool {
+		return isReportOutdated(st, r) || r.AgentAgeMS != nil && *r.AgentAgeMS > maxReportAge.Milliseconds()
+	}
+	first := []nodeColumn{{"NODE", func(r api.NodeStatus) string { return string(r.Name) }}, {"ROLE", func(r api.NodeStatus) string {
+		if isReportOutdated(st, r) && r.RuntimeRole != api.RoleUnreachable {
+			return "?"
+		}
+		return st.RoleName(r.RuntimeRole)
+	}}}
+	if slices.ContainsFunc(st.Nodes, func(r api.NodeStatus) bool { return r.Site != "" }) {
+		first = append(first, nodeColumn{"SITE", func(r api.NodeStatus) string { return r.Site }})
+	}
+	if columns = append(first, columns...); slices.ContainsFunc(st.Nodes, isOld) {
+		columns = append(columns, nodeColumn{"LAST SEEN", func(r api.NodeStatus) string {
+			if !isOld(r) {
+				return "now"
+			}
+			return agentLastSeenText(r)
+		}})
+	}
+
+	rows := make([][]string, 1+len(st.Nodes))
+	for _, c := range columns {
+		rows[0] = append(rows[0], c.title)
+		for i, r := range nodesBySite(st) {
+			rows[i+1] = append(rows[i+1], DashIfEmpty(c.text(r)))
+		}
+	}
 	fmt.Fprintln(b)
 	w := NewTable(b)
-	fmt.Fprintln(w, "NODE\tROLE\tSITE\tSERVER\tSOURCE\tTX BEHIND\tLAG\tACKS\tGATE\tVIPS\tLAST SEEN")
-	for _, r := range nodesBySite(st) {
-		columns := []string{serverStateText(r), replicationSourceText(r), formatLagColumns(r), ackSetMembershipText(st, r),
-			DashIfEmpty(r.Gate), DashIfEmpty(addressesText(r))}
-		if r.RuntimeRole == api.RoleUnreachable { // The last report of an unreachable node may be outdated, so hide its values.
-			columns = []string{"?", "?", "?", "?", ackSetMembershipText(st, r), "?", "?"}
-		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Name, st.RoleName(r.RuntimeRole), DashIfEmpty(r.Site), strings.Join(columns, "\t"), agentLastSeenText(r))
+	for _, row := range rows {
+		fmt.Fprintln(w, strings.Join(row, "\t"))
 	}
 	w.Flush() // writing to a strings.Builder cannot fail
+}
+
+// reportedColumn returns a column that hides the values of outdated reports. Tabs in the title separate several columns.
+func reportedColumn(st api.Status, title string, text func(api.NodeStatus) string) nodeColumn {
+	return nodeColumn{title, func(r api.NodeStatus) string {
+		if isReportOutdated(st, r) {
+			return "?" + strings.Repeat("\t?", strings.Count(title, "\t"))
+		}
+		return text(r)
+	}}
+}
+
+func printNodeTable(b *strings.Builder, st api.Status) {
+	columns := []nodeColumn{reportedColumn(st, "SERVER", serverStateText), reportedColumn(st, "SOURCE", replicationSourceText),
+		reportedColumn(st, "TX BEHIND\tLAG", formatLagColumns), {"ACKS", func(r api.NodeStatus) string { return ackSetMembershipText(st, r) }}}
+	if slices.ContainsFunc(st.Nodes, func(r api.NodeStatus) bool { return !isReportOutdated(st, r) && hasUnusualGate(r) }) {
+		columns = append(columns, reportedColumn(st, "GATE", func(r api.NodeStatus) string { return r.Gate }))
+	}
+	printNodes(b, st, append(columns, reportedColumn(st, "VIPS", addressesText)))
+}
+
+// hasUnusualGate reports whether the node's role does not imply the state of its firewall gate.
+func hasUnusualGate(r api.NodeStatus) bool {
+	usual := reconcile.GateReadOnly
+	if r.RuntimeRole == api.RolePrimary {
+		usual = reconcile.GateLeased
+	}
+	return r.Role != cluster.WitnessRole && r.Gate != string(usual)
 }
 
 // printEndpointTable prints the node that each endpoint, such as a proxy or DNS name, points to.
@@ -79,9 +145,9 @@ func serverStateText(r api.NodeStatus) string {
 	case r.Server != cluster.ServerUp:
 		return string(r.Server)
 	case r.ReadOnly:
-		return "up, read-only"
+		return "read-only"
 	}
-	return "up, writable"
+	return "writable"
 }
 
 func replicationSourceText(r api.NodeStatus) string {

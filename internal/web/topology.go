@@ -249,8 +249,3 @@ func (n *nodeView) IsCaughtUp() bool {
 	return n.IsCurrent() && n.Replication == api.Replicating && n.Errant == "" && n.Behind != nil && *n.Behind == 0 &&
 		n.cluster.Health.ReachablePrimary() != ""
 }
-
-// IsLosslessSuspended reports whether commits need no acknowledgement although the mode is lossless.
-func (c *clusterView) IsLosslessSuspended() bool {
-	return c.Acks.Durability == cluster.Lossless && len(c.Acks.Members) == 0 && c.Health.WritablePrimary != ""
-}

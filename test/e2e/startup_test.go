@@ -172,7 +172,7 @@ func (c startupCase) breakOptionalFiles() {
 	noError(c.t, os.Chmod(server.PasswordFile, 0o644))
 	restorePassword := c.edit(server.Replication.PasswordFile, wholeFile, "")
 	c.crashAgents(c.l.Nodes()...)
-	c.expect("w1", "up, writable.*leased", "endpoint-wrong", "startup-problem: .*chmod 0600", "password is empty", "app.tmpl: no such file")
+	c.expect("w1", "primary +writable", "ACKS +VIPS", "endpoint-wrong", "startup-problem: .*chmod 0600", "password is empty", "app.tmpl: no such file")
 
 	restorePassword()
 	noError(c.t, errors.Join(os.Chmod(server.PasswordFile, 0o600), os.WriteFile(dir+"/app.tmpl", []byte("{{.Primary.HostPort}}"), 0o600)))

@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/apitest"
+)
+
+func statusWithoutSites(s api.Snapshot) api.Status {
+	st := api.NewStatus(s)
+	for i := range st.Nodes {
+		st.Nodes[i].Site = ""
+	}
+	st.Sites, st.Nodes[0].Gate, st.Nodes[0].Addresses = nil, "leased", []string{"192.168.100.150"}
+	return st
+}
+
+func statusText(e *Env, st api.Status) string {
+	var b strings.Builder
+	e.printStatus(&b, st)
+	return b.String()
+}
+
+func TestStatus_Fits80Columns(t *testing.T) {
+	terminal := &Env{IsTerminal: true, noColor: true, width: func() int { return 80 }}
+	text := statusText(&Env{}, statusWithoutSites(apitest.HealthyCluster())) + statusText(terminal, statusWithoutSites(apitest.ReplicasBroken()))
+	for line := range strings.SplitSeq(text, "\n") {
+		if line, _, _ = strings.Cut(line, "#"); len(line) > 80 { // a command keeps its comment on the same line
+			t.Errorf("%d columns: %s", len(line), line)
+		}
+	}
+}
+
+func TestStatus_MarksOldReports(t *testing.T) {
+	st := statusWithoutSites(apitest.HealthyCluster())
+	former := &st.Nodes[1]
+	former.Serving, former.ReadOnly, former.Addresses = st.Epoch-1, false, st.Nodes[0].Addresses
+	st.Nodes[2].AgentAgeMS = new(int64(2500))
+	want := `db1 +primary +writable .* now\ndb2 +\? +\? .* \? +900 ms ago\ndb3 +replica +read-only .* 2.50 s ago\n`
+	if text := statusText(&Env{}, st); !regexp.MustCompile(want).MatchString(text) {
+		t.Errorf("want %s:\n%s", want, text)
+	}
+}
+
+func TestStatus_HasNoProtocolTerms(t *testing.T) {
+	for _, s := range []api.Snapshot{apitest.BrokenCluster(), apitest.ReplicasBroken(), apitest.OneHostDown(), apitest.QuorumLost(), apitest.ObserveModeHealthy()} {
+		if text := statusText(&Env{}, api.NewStatus(s)); regexp.MustCompile(`(?i)promise|ack.set|marker`).MatchString(text) {
+			t.Errorf("the status has a term of the protocol:\n%s", text)
+		}
+	}
+}
