@@ -62,6 +62,9 @@ func (st Status) WhyUnsettled(maxLag time.Duration) (all []string) {
 			why = fmt.Sprintf("all writes are blocked (%s)", block.Reason)
 		case n.Name != st.Primary && !st.Service:
 			_, why = st.ObserveReplica(n).Assess(maxLag)
+			if why == "" && st.isAwaitedAsSemiSyncReplica(n) {
+				why = "it does not acknowledge commits yet"
+			}
 		}
 		if why != "" && st.maintenanceOf(n.Name) != nil {
 			why += " (in maintenance)"
@@ -71,6 +74,12 @@ func (st Status) WhyUnsettled(maxLag time.Duration) (all []string) {
 		}
 	}
 	return all
+}
+
+// isAwaitedAsSemiSyncReplica reports whether lossless mode lacks a replica, and the healthy replica n will become one.
+func (st Status) isAwaitedAsSemiSyncReplica(n NodeStatus) bool {
+	isEligible := n.Source == string(st.Primary) && n.DelaySeconds == 0 && n.Mode != cluster.ModeObserve && st.maintenanceOf(n.Name) == nil
+	return isEligible && !n.Acks && st.Mode != cluster.ModeObserve && st.Acks.Durability == cluster.Lossless && len(st.Acks.Members) < max(st.Acks.K, 1)
 }
 
 func (st Status) whyClusterIsBusy() (all []string) {

@@ -139,6 +139,8 @@ func TestStatus_ReportsWhetherClusterIsStable(t *testing.T) {
 		"an unknown lag":                        {with(func(s *api.Status) { s.Nodes[1].Lag, s.Nodes[1].Behind = nil, nil }), false},
 		"an older agent without a backlog":      {with(func(s *api.Status) { s.Nodes[1].Lag, s.Nodes[1].Behind = nil, new(uint64) }), true},
 		"an older agent with a backlog":         {with(func(s *api.Status) { s.Nodes[1].Lag, s.Nodes[1].Behind = nil, new(uint64(9)) }), false},
+		"no replica acknowledges yet":           {with(func(s *api.Status) { s.Acks.Members, s.Nodes[1].Acks = nil, false }), false},
+		"no replica is meant to acknowledge":    {with(func(s *api.Status) { s.Acks, s.Nodes[1].Acks = api.AckStatus{}, false }), true},
 		"a rejoin in progress":                  {with(func(s *api.Status) { s.Rejoin = &api.RejoinStatus{} }), false},
 		"a member of the store is missing":      {with(func(s *api.Status) { s.Store.Members, s.Store.Healthy = 3, 2 }), false},
 		"the store is unreachable":              {with(func(s *api.Status) { s.Store.Unreachable = true }), false},

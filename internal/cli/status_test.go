@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/apitest"
@@ -49,6 +50,19 @@ func TestStatus_HasNoProtocolTerms(t *testing.T) {
 	for _, s := range []api.Snapshot{apitest.BrokenCluster(), apitest.ReplicasBroken(), apitest.OneHostDown(), apitest.QuorumLost(), apitest.ObserveModeHealthy()} {
 		if text := statusText(&Env{}, api.NewStatus(s)); regexp.MustCompile(`(?i)promise|ack.set|marker`).MatchString(text) {
 			t.Errorf("the status has a term of the protocol:\n%s", text)
+		}
+	}
+}
+
+func TestVerdictTracker_WaitsUntilProblemsStopChanging(t *testing.T) {
+	var v verdictTracker
+	for _, step := range []struct {
+		second   time.Duration
+		snapshot api.Snapshot
+		want     bool
+	}{{0, apitest.OneHostDown(), false}, {2, apitest.ReplicasBroken(), false}, {4, apitest.ReplicasBroken(), false}, {5, apitest.ReplicasBroken(), true}, {6, apitest.HealthyCluster(), true}} {
+		if got := v.isFinal(api.NewStatus(step.snapshot).Health, apitest.WallTime().Add(step.second*time.Second)); got != step.want {
+			t.Errorf("second %d: final is %t", step.second, got)
 		}
 	}
 }
