@@ -23,6 +23,7 @@ type stateWriter struct {
 	log   *slog.Logger
 	wake  chan struct{}
 
+	savedEpoch   atomic.Uint64          // the epoch in the last successful write
 	unsaved      atomic.Pointer[string] // why the state is not saved yet; nil if it is
 	unsavedSince cluster.Instant        // owned by the main loop
 
@@ -74,6 +75,7 @@ func (w *stateWriter) writeIfNeeded(wasSaved bool) (isSaved bool) {
 	err := w.write(s)
 	if err == nil {
 		w.unsaved.Store(nil)
+		w.savedEpoch.Store(uint64(s.Epoch))
 	} else {
 		w.unsaved.Store(new(err.Error()))
 	}
@@ -101,11 +103,13 @@ func (w *stateWriter) awaitWrite(ctx context.Context) error {
 }
 
 // delaySteps makes each step wait for the write of the state that preceded it, so that a restarted agent
-// knows the epoch in which it acted. Fencing does not wait.
+// knows the epoch in which it acted. Fencing does not wait. The promotion leaves the server read-only, so it
+// needs only its epoch, and runs beside the write that names this node as the primary.
 func (w *stateWriter) delaySteps(queues *stepQueueRunner) {
 	perform := queues.performStep
 	queues.performStep = func(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
-		if s.StepKind != reconcile.StepFence {
+		isSavedPromotion := s.StepKind == reconcile.StepPromote && uint64(s.Epoch) == w.savedEpoch.Load()
+		if s.StepKind != reconcile.StepFence && !isSavedPromotion {
 			if err := w.awaitWrite(ctx); err != nil {
 				return node.StepResult{}, err
 			}
