@@ -129,9 +129,9 @@ func TestSwitchPage_ShowsDataLossBesideOutage(t *testing.T) {
 	wantInOrder(t, mustGet(t, at+"/switch?epoch=8", tokens[auth.Viewer]), "Write outage", "Data loss", "may have seen 0-1-9 commit", "Timeline")
 }
 
-func TestClusterPage_ShowsSafeCommandBeforeRecoveryCommand(t *testing.T) {
+func TestClusterPage_ShowsRemedyBeforeRecoveryCommand(t *testing.T) {
 	_, at := startSite(t, apitest.QuorumLost(), func(*Options) {})
-	wantInOrder(t, mustGet(t, at+"/", ""), `class="banner"`, "<h2>Problems</h2>", "systemctl start baton", "<details>", "This host has no quorum", "baton recover --lost", "Topology")
+	wantInOrder(t, mustGet(t, at+"/", ""), `class="banner"`, "<h2>Problems</h2>", "repair the network", "<details>", "This host has no quorum", "baton recover --lost", "Topology")
 }
 
 func TestCommands_SelectTheClusterOnASharedHost(t *testing.T) {
