@@ -65,11 +65,11 @@ func printNodes(b *strings.Builder, st api.Status, columns []nodeColumn) {
 	w.Flush() // writing to a strings.Builder cannot fail
 }
 
-// reportedColumn returns a column that hides the values of outdated reports. Tabs in the title separate several columns.
+// reportedColumn returns a column that hides the values of outdated reports.
 func reportedColumn(st api.Status, title string, text func(api.NodeStatus) string) nodeColumn {
 	return nodeColumn{title, func(r api.NodeStatus) string {
 		if isReportOutdated(st, r) {
-			return "?" + strings.Repeat("\t?", strings.Count(title, "\t"))
+			return "?"
 		}
 		return text(r)
 	}}
@@ -77,7 +77,8 @@ func reportedColumn(st api.Status, title string, text func(api.NodeStatus) strin
 
 func printNodeTable(b *strings.Builder, st api.Status) {
 	columns := []nodeColumn{reportedColumn(st, "SERVER", serverStateText), reportedColumn(st, "SOURCE", replicationSourceText),
-		reportedColumn(st, "TX BEHIND\tLAG", formatLagColumns), {"ACKS", func(r api.NodeStatus) string { return ackSetMembershipText(st, r) }}}
+		reportedColumn(st, "TX BEHIND", backlogText), reportedColumn(st, "LAG", replicationLagText),
+		{"ACKS", func(r api.NodeStatus) string { return ackSetMembershipText(st, r) }}}
 	if slices.ContainsFunc(st.Nodes, func(r api.NodeStatus) bool { return !isReportOutdated(st, r) && hasUnusualGate(r) }) {
 		columns = append(columns, reportedColumn(st, "GATE", func(r api.NodeStatus) string { return r.Gate }))
 	}
@@ -86,9 +87,9 @@ func printNodeTable(b *strings.Builder, st api.Status) {
 
 // hasUnusualGate reports whether the node's role does not imply the state of its firewall gate.
 func hasUnusualGate(r api.NodeStatus) bool {
-	usual := reconcile.GateReadOnly
+	usual := reconcile.GateOpenRead
 	if r.RuntimeRole == api.RolePrimary {
-		usual = reconcile.GateLeased
+		usual = reconcile.GateOpenLeased
 	}
 	return r.Role != cluster.WitnessRole && r.Gate != string(usual)
 }
@@ -164,15 +165,21 @@ func replicationSourceText(r api.NodeStatus) string {
 	return DashIfEmpty(r.Source)
 }
 
-// formatLagColumns returns the columns TX BEHIND and LAG.
-func formatLagColumns(r api.NodeStatus) string {
+func backlogText(r api.NodeStatus) string {
 	switch {
-	case r.Behind != nil: // An agent of an earlier version reports the transaction count but no lag time.
-		return fmt.Sprintf("%d\t%s", *r.Behind, cmp.Or(r.LagText(), "?"))
+	case r.Behind != nil:
+		return fmt.Sprint(*r.Behind)
 	case r.CanLag():
-		return "?\t?"
+		return "?"
 	}
-	return "-\t-"
+	return "-"
+}
+
+func replicationLagText(r api.NodeStatus) string {
+	if r.Behind == nil {
+		return backlogText(r)
+	}
+	return cmp.Or(r.LagText(), "?") // An agent of an earlier version reports the transaction count but no lag time.
 }
 
 func ackSetMembershipText(st api.Status, r api.NodeStatus) string {

@@ -94,7 +94,7 @@ func TestWatch_RedrawsTerminal(t *testing.T) {
 	}
 	c.SetSnapshot(apitest.BrokenCluster())
 	until("electing, no primary")
-	if line := until("db1: node-unreachable"); !strings.HasPrefix(line, "  \x1b[31m") {
+	if line := until("db1: node-unreachable"); !strings.HasPrefix(line, "\x1b[31m  ") {
 		t.Errorf("the problem is not shown in red: %q", line)
 	}
 	w.stop()

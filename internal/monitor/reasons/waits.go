@@ -58,7 +58,7 @@ func noActionReasons() []Entry {
 			"The message lists the nodes that acknowledged commits in each epoch. It also says which nodes have not voted (sent an election promise), and why.",
 			"Baton waits. Without the missing nodes, Baton cannot know whether an acknowledged write would be lost. No server is writable in the meantime.",
 			"If the wait lasts more than a second or two, restore the server and agent of one of the missing nodes. The vote of the old primary alone is also enough. " +
-				"If the nodes are lost permanently, `baton failover --force` decides with the available promises and may lose acknowledged writes."},
+				"If the nodes are lost permanently, `baton failover --force` decides with the available votes and may lose acknowledged writes."},
 		{cluster.AwaitingCatchUp, Notice, "The chosen node is not serving yet.",
 			"The chosen node is applying its relay log, fetching missing transactions, or completing the last steps. The message shows the progress.",
 			"Baton waits while the node makes progress. Baton abandons the promotion only after timing.promote_stall without progress.",
