@@ -158,7 +158,7 @@ database servers or the service, and changes nothing. ` + "`baton config show`" 
 
 ` + "`baton config set`" + ` and ` + "`baton config edit`" + ` change [cluster-wide settings](../operate/tasks.md#cluster-wide-settings)
 on all nodes at once. These settings are the keys marked *same*, and the numeric and on/off values among the other keys.
-They exclude paths, commands, and the keys under ` + "`node`, `cluster`, `mode`, `data_dir`, `run_dir`, `store`, `tls`, `server`, `http`" + `,
+They exclude paths, commands, and the keys under ` + "`node`, `cluster`, `mode`, `data_dir`, `run_dir`, `store`, `tls`, `witness`, `server`, `http`" + `,
 ` + "`dns`" + ` and ` + "`log`" + `. After the first such change, Baton ignores the file's values for the keys marked *same*.
 
 The agent does not start if the file has an unknown key, a value without its unit, or an invalid combination
