@@ -100,6 +100,9 @@ func progressOfRejoin(st api.Status) progressStep {
 func progressOfPrimaryChange(st api.Status) progressStep {
 	var waits []string
 	for _, w := range st.Waiting {
+		if w.For == cluster.AwaitingDrain && w.Detail != "" { // the phase and the detail say the same, and the line is short
+			w.For, w.Node = cluster.NoReason, ""
+		}
 		waits = append(waits, waitConditionText(w))
 	}
 	switch {

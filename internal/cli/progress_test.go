@@ -85,3 +85,12 @@ func TestSwitchoverProgress_ShowsWaitCondition(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestProgressOfPrimaryChange_KeepsCountOfConnectionsIn80Columns(t *testing.T) {
+	const detail = "db1 is still draining: closing idle connections: 2800 of 3000"
+	st := api.Status{Phase: cluster.PhaseHandoff, Waiting: []api.WaitCondition{{For: cluster.AwaitingDrain, Node: "db1", Detail: detail}}}
+	p := progressDisplay{currentStep: progressOfPrimaryChange(st), startedAt: time.Now()}
+	if line := p.formatLine(80); !strings.Contains(line, detail) {
+		t.Errorf("got %q", line)
+	}
+}
