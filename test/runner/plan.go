@@ -51,6 +51,12 @@ func usesRaceDetector(pkg string) bool {
 	return !matchesAny(pkg, packagesWithoutGoroutines) && !matchesAny(pkg, otherRaceExceptions)
 }
 
+// usesRaceDetectorInPool excepts the whole agents. Their tests in the pool repeat the package's ordinary
+// tests hundreds of times, and the detector would need more than 10 GB for them.
+func usesRaceDetectorInPool(pkg string) bool {
+	return usesRaceDetector(pkg) && pkg != "test/wholeagent"
+}
+
 func matchesAny(pkg string, patterns []string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
 		parent, recursive := strings.CutSuffix(pattern, "/...")

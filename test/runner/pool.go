@@ -122,7 +122,7 @@ func (p *pool) compile(pkg string) error {
 	if _, err := os.Stat(p.binary(pkg)); err == nil {
 		return nil
 	}
-	race := usesRaceDetector(pkg)
+	race := usesRaceDetectorInPool(pkg)
 	cmd := goCommand(race, "test", "-c", "-tags=integration,lab", "-vet=off", "-ldflags=-s -w", fmt.Sprintf("-race=%t", race), "-o", p.binary(pkg), "./"+pkg)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("compile the tests of %s: %w\n%s", pkg, err, out)
