@@ -97,6 +97,7 @@ install: build manual
 		install -d $(root)/lib/systemd/system/$$server.service.d && \
 		sed 's|/usr/bin/baton|$(PREFIX)/bin/baton|g' packaging/systemd/server.conf >$(root)/lib/systemd/system/$$server.service.d/baton.conf || exit 1; \
 	done
+	install -D -m 755 -t $(root)/share/baton docs/examples/restore/*.sh
 	install -D -m 644 -t $(root)/lib/firewalld/services packaging/firewalld/baton.xml
 	install -m 644 dist/manual/man1/* dist/manual/lab/man1/* $(root)/share/man/man1
 	install -m 644 dist/manual/man5/* $(root)/share/man/man5
@@ -108,7 +109,7 @@ install: build manual
 # Keeps the configuration and the data: /etc/baton and /var/lib/baton.
 uninstall:
 	rm -f $(root)/bin/baton $(root)/bin/baton-lab $(root)/lib/systemd/system/baton.service $(root)/lib/systemd/system/baton@.service \
-		$(root)/lib/systemd/system/m*.service.d/baton.conf $(root)/lib/firewalld/services/baton.xml \
+		$(root)/lib/systemd/system/m*.service.d/baton.conf $(root)/lib/firewalld/services/baton.xml $(root)/share/baton/*-binlogs.sh \
 		$(root)/share/man/man1/baton.1.gz $(root)/share/man/man1/baton-*.1.gz $(root)/share/man/man5/baton.yaml.5.gz \
 		$(root)/share/bash-completion/completions/baton $(root)/share/zsh/site-functions/_baton $(root)/share/fish/vendor_completions.d/baton.fish
 	@[ -n "$(DESTDIR)" ] || systemctl daemon-reload 2>/dev/null || true

@@ -72,6 +72,11 @@ contents:
     dst: /usr/share/man/man5
     file_info: {mode: 0644}
 
+  # Minimal installations omit /usr/share/doc, and a restore needs these scripts.
+  - src: docs/examples/restore/*.sh
+    dst: /usr/share/baton
+    file_info: {mode: 0755}
+
   - src: dist/manual/doc
     dst: /usr/share/doc/baton
     type: tree

@@ -37,6 +37,7 @@ func TestPackages_HaveExpectedContentsAndVersions(t *testing.T) {
 		`/usr/share/bash-completion/completions/baton`, `/usr/share/zsh/.*/_baton`,
 		`/usr/share/fish/vendor_completions.d/baton.fish`,
 		`/usr/share/doc/baton/README.md`, `/usr/share/doc/baton/start/install.md`, `/usr/share/doc/baton/examples/fast-lan.yaml`,
+		`/usr/share/baton/replay-binlogs.sh`, `/usr/share/baton/decrypt-binlogs.sh`, `/usr/share/baton/archive-binlogs.sh`,
 		`/usr/share/doc/baton/copyright`, `/usr/share/doc/baton/third-party-licenses.gz`,
 	)
 	if more := regexp.MustCompile(`(?m)/etc/baton/.+$`).FindString(inDeb + inRPM); more != "" {

@@ -11,7 +11,7 @@ import (
 
 const rolledBackBlocker = "the server's crash recovery has already rolled back these transactions"
 
-const decryptScript = "/usr/share/doc/baton/examples/restore/decrypt-binlogs.sh"
+const decryptScript = "/usr/share/baton/decrypt-binlogs.sh"
 
 // CanReadCopies reports whether the job has logs that the decoder can read without a server.
 func (j ReportJob) CanReadCopies() bool {
