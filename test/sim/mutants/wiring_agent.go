@@ -64,7 +64,7 @@ var agentMutants = wiringTable{
 		{"40", "node never suspects a recovery", "addComponent(l, afterSteps, a.recovery)", ""},
 	},
 	"agent/agent.go": {
-		{"1", "voter gets no start time", "StartedAt: env.clock.Now()", "StartedAt: -1 << 40"},
+		{"1", "voter gets no start time", "a.voter.StartedAt = a.clock.Now()", "a.voter.StartedAt = -1 << 40"},
 		{"3", "managed host starts without a gate", "a.state.Epoch != 0", "false"},
 		{"9", "all agent processes have one ID", "_, _ = rand.Read(b[:])", ""},
 		{"40", "superseded node restarts unfenced", "a.loop.fenceAfterRecoveryElsewhere(g)", ""},
