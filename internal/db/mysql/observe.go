@@ -48,7 +48,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 	if err != nil {
 		return sqlbase.ObservationSample{}, err
 	}
-	channels, isPrepared := s.WithoutPreparedChannel(l, results[0], replicaColumns)
+	channels, isPrepared := s.WithoutPreparedChannel(l, withCurrentColumnNames(results[0]), replicaColumns)
 	r, v, reported := parseReplicaStatus(channels), results[1][0], sqlbase.ParseVariables(results[2])
 	sourcePrefix, err := addSemiSyncVariables(ctx, l, reported)
 	if err != nil {

@@ -32,10 +32,16 @@ const defaultChannelClause = " FOR CHANNEL ''"
 
 const showReplicaStatusSQL = "SHOW REPLICA STATUS"
 
-func parseReplicaStatus(status []map[string]string) replicaStatus {
+// withCurrentColumnNames makes the replication status of a server before 8.0.22 match replicaColumns.
+func withCurrentColumnNames(status []map[string]string) []map[string]string {
 	for i, row := range status {
 		status[i] = flavor.AddCurrentNameAliases(row)
 	}
+	return status
+}
+
+// parseReplicaStatus needs the current column names.
+func parseReplicaStatus(status []map[string]string) replicaStatus {
 	common, row := sqlbase.ParseReplicaStatus(status, replicaColumns)
 	r := replicaStatus{Replica: common}
 	if row == nil {
@@ -54,7 +60,7 @@ func queryReplicaStatus(ctx context.Context, l *sqlbase.Connection) (replicaStat
 	if err != nil {
 		return replicaStatus{}, fmt.Errorf("read the replication status: %w", err)
 	}
-	r := parseReplicaStatus(status)
+	r := parseReplicaStatus(withCurrentColumnNames(status))
 	r.resolveWorkerError(ctx, l)
 	return r, nil
 }
