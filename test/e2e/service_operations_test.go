@@ -214,7 +214,7 @@ func (o *serviceOperator) awaitActive(t *testing.T, node string) {
 func (o *serviceOperator) testSwitchover(t *testing.T) {
 	o.awaitReadiness(t, cluster.FailoverReady)
 	o.baton(t, o.active, "status --wait", "^edge: clients can connect to "+o.active, "failover +ready: "+o.standby+" would take over$",
-		"^"+o.active+` +active +- +listening +1 of 1 +10\.77\.0\.60`, "^"+o.standby+" +standby +- +listening +1 of 1 +- ")
+		"^"+o.active+` +active +listening +1 of 1 +10\.77\.0\.60`, "^"+o.standby+" +standby +listening +1 of 1 +- ")
 	o.baton(t, o.active, "check active", o.active+" is active")
 	o.baton(t, o.standby, "check standby", o.standby+" is a standby")
 	o.baton(t, o.active, "switchover --dry-run", "would promote "+o.standby)
@@ -247,7 +247,7 @@ func (o *serviceOperator) testPauseAndFailedCheck(t *testing.T) {
 		}
 		return nil
 	}))
-	o.baton(t, o.standby, "status", "^"+o.active+` +active +- +listening +page: status 503 \(\d+x\)`)
+	o.baton(t, o.standby, "status", "^"+o.active+` +active +listening +page: status 503 \(\d+x\)`)
 	o.baton(t, o.standby, "explain", "it passes 0 of 1 health checks")
 	o.readEverything(t)
 	o.awaitNotice(t, `^\[WARNING\] edge/`+o.active+": check-failed$")
@@ -283,7 +283,7 @@ func (o *serviceOperator) testCrash(t *testing.T) {
 	o.awaitReadiness(t, cluster.FailoverReady)
 	noError(t, o.l.Faults.Inject(testContext(t), crash, o.active))
 	o.awaitActive(t, o.standby)
-	o.baton(t, o.active, "status", "^"+o.active+" +standby +- +not listening on 80 ", "failover +not possible")
+	o.baton(t, o.active, "status", "^"+o.active+" +standby +not listening on 80 ", "failover +not possible")
 	o.readEverything(t)
 	o.awaitNotice(t, `^\[CRITICAL\] edge/`+o.active+": server-down$")
 	_, err = o.l.Faults.Heal(testContext(t))
