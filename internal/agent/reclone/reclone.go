@@ -260,15 +260,13 @@ func (c *Cloner) checkTools(ctx context.Context, place datadir.Dir, isDonor bool
 	if !can {
 		return errors.New("this server does not support cloning")
 	}
-	timeout := 2 * time.Second // a recipient can do without its server
-	if isDonor {
-		timeout = hostCheckTimeout
-	}
-	query, cancel := context.WithTimeout(ctx, timeout)
+	query, cancel := context.WithTimeout(ctx, hostCheckTimeout)
 	defer cancel()
-	if _, err := c.Database.Identify(query); err != nil && isDonor {
-		return fmt.Errorf("a MySQL donor must be running: %w", err)
-	} else if !isDonor && !c.canCloneLocally(query, place) {
+	if isDonor {
+		if _, err := c.Database.Identify(query); err != nil {
+			return fmt.Errorf("a MySQL donor must be running: %w", err)
+		}
+	} else if !c.canCloneLocally(query, place) {
 		program, err := c.serverProgram(ctx)
 		if err != nil || c.Server().Container != "" {
 			return err
