@@ -59,6 +59,7 @@ func TestDrill_ReportsApplicationOutage(t *testing.T) {
 			case "kill-server":
 				flags = append(flags, "--write-table", "app.drill")
 			}
+			mustRunBaton(t, l, old, "status", "--wait")
 			out, err := drillCommand(testContext(t), l, old, flags...).Output()
 			var r drills.Report
 			if decodeErr := json.Unmarshal(out, &r); err != nil || decodeErr != nil {
@@ -87,6 +88,7 @@ func testDrillFindsMissingRow(t *testing.T, l *lab.Lab) {
 	if err := l.Servers.Exec(testContext(t), primary, "CREATE TRIGGER app.lose BEFORE INSERT ON app.drill FOR EACH ROW SET NEW.n = IF(NEW.n = 5, -5, NEW.n)"); err != nil {
 		t.Fatal(err)
 	}
+	mustRunBaton(t, l, primary, "status", "--wait")
 	out, err := drillCommand(testContext(t), l, primary, "--fault", "none", "--for", "1s", "--write-table", "app.drill").Output()
 	if err == nil || !bytes.Contains(out, []byte("Lost writes: 1 of the drill's")) {
 		t.Errorf("the drill does not report the missing row: %v: %s", errorWithStderr(err), out)
@@ -138,6 +140,7 @@ func TestDrill_RevertsFaultWhenKilled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	mustRunBaton(t, l, old, "status", "--wait")
 	cmd := drillCommand(testContext(t), l, old, "--fault", "hang-agent", "--for", "10m")
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
