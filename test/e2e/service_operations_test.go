@@ -214,7 +214,7 @@ func (o *serviceOperator) awaitActive(t *testing.T, node string) {
 func (o *serviceOperator) testSwitchover(t *testing.T) {
 	o.awaitReadiness(t, cluster.FailoverReady)
 	o.baton(t, o.active, "status --wait", "^edge: clients can connect to "+o.active, "failover +ready: "+o.standby+" would take over$",
-		"^"+o.active+` +active +listening +1 of 1 +10\.77\.0\.60`, "^"+o.standby+" +standby +listening +1 of 1 +- ")
+		"^"+o.active+` +active +listening +1 of 1 +10\.77\.0\.60`, "^"+o.standby+" +standby +listening +1 of 1 +-( |$)")
 	o.baton(t, o.active, "check active", o.active+" is active")
 	o.baton(t, o.standby, "check standby", o.standby+" is a standby")
 	o.baton(t, o.active, "switchover --dry-run", "would promote "+o.standby)
