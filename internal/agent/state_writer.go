@@ -23,7 +23,6 @@ type stateWriter struct {
 	log   *slog.Logger
 	wake  chan struct{}
 
-	savedEpoch   atomic.Uint64          // the epoch in the last successful write
 	unsaved      atomic.Pointer[string] // why the state is not saved yet; nil if it is
 	unsavedSince cluster.Instant        // owned by the main loop
 
@@ -75,7 +74,6 @@ func (w *stateWriter) writeIfNeeded(wasSaved bool) (isSaved bool) {
 	err := w.write(s)
 	if err == nil {
 		w.unsaved.Store(nil)
-		w.savedEpoch.Store(uint64(s.Epoch))
 	} else {
 		w.unsaved.Store(new(err.Error()))
 	}
@@ -103,13 +101,11 @@ func (w *stateWriter) awaitWrite(ctx context.Context) error {
 }
 
 // delaySteps makes each step wait for the write of the state that preceded it, so that a restarted agent
-// knows the epoch in which it acted. Fencing does not wait. The promotion leaves the server read-only, so it
-// needs only its epoch, and runs beside the write that names this node as the primary.
+// knows the epoch in which it acted. Fencing does not wait.
 func (w *stateWriter) delaySteps(queues *stepQueueRunner) {
 	perform := queues.performStep
 	queues.performStep = func(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
-		isSavedPromotion := s.StepKind == reconcile.StepPromote && uint64(s.Epoch) == w.savedEpoch.Load()
-		if s.StepKind != reconcile.StepFence && !isSavedPromotion {
+		if s.StepKind != reconcile.StepFence {
 			if err := w.awaitWrite(ctx); err != nil {
 				return node.StepResult{}, err
 			}

@@ -101,24 +101,3 @@ func TestStateWriter_ReportsWriteThatHangs(t *testing.T) {
 		expect(8*time.Second, false)
 	})
 }
-
-func TestStateWriter_PromotionWaitsOnlyForItsEpoch(t *testing.T) {
-	w := newStateWriter(func(persistentState) error { return nil }, slog.New(slog.DiscardHandler))
-	queues := &stepQueueRunner{performStep: func(context.Context, reconcile.Step) (node.StepResult, error) { return node.StepResult{}, nil }}
-	w.delaySteps(queues)
-	cancelled, cancel := context.WithCancel(t.Context())
-	cancel()
-	waits := func(kind reconcile.StepKind, epoch cluster.Epoch) bool {
-		_, err := queues.performStep(cancelled, reconcile.Step{StepKind: kind, Epoch: epoch})
-		return err != nil
-	}
-	w.put(persistentState{Epoch: 2})
-	w.writeIfNeeded(true)
-	w.put(persistentState{Epoch: 3})
-	if waits(reconcile.StepPromote, 2) {
-		t.Error("the promotion waits although its epoch is saved")
-	}
-	if !waits(reconcile.StepPromote, 3) || !waits(reconcile.StepGateLease, 2) || !waits(reconcile.StepSetWritable, 2) {
-		t.Error("a step ran before the state that it needs was saved")
-	}
-}
