@@ -14,10 +14,11 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestPrimaryAnnouncer_NotifiesEachPeerOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		type sentMessage struct {
 			to cluster.NodeName
 			primaryAnnouncement

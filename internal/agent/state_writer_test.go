@@ -12,10 +12,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestStateWriter_DelaysStepsExceptFencing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		written := make(chan cluster.Epoch)
 		w := newStateWriter(func(s persistentState) error { written <- s.Epoch; return nil }, slog.New(slog.DiscardHandler))
 		go w.run(t.Context())
@@ -49,7 +50,7 @@ func TestStateWriter_DelaysStepsExceptFencing(t *testing.T) {
 }
 
 func TestStateWriter_RetriesFailedWriteWithoutDelayingSteps(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		var attempts atomic.Int32
 		w := newStateWriter(func(persistentState) error {
 			if attempts.Add(1) < 3 {
@@ -83,7 +84,7 @@ func TestStateWriter_SavesLastStateAtExit(t *testing.T) {
 }
 
 func TestStateWriter_ReportsWriteThatHangs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		disk, n := make(chan error), &node.Node{Conditions: node.Conditions{}}
 		w := newStateWriter(func(persistentState) error { return <-disk }, slog.New(slog.DiscardHandler))
 		go w.run(t.Context())

@@ -14,6 +14,7 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 type installedBinary struct {
@@ -33,7 +34,7 @@ func TestPrepareRestart_RefusesUnlessEverythingIsHandedOver(t *testing.T) {
 		"save the agent's state": func(w *wiredAgent) { w.stateWriter.put(persistentState{Epoch: 6}) },
 		"extend the lease":       func(*wiredAgent) {}, // no voter responds
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testsuite.RunInVirtualTime(t, func(t *testing.T) {
 			w := newWiredAgent(t).start().load(snapshotOf(steadyRecord(5, "db1")))
 			w.stateWriter.writeIfNeeded(true)
 			w.loop.drainEvents(w.events)

@@ -14,6 +14,7 @@ import (
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/platform/atomicfile"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestRestartedAgent_RejectsOlderEpochAndHasNewID(t *testing.T) {
@@ -66,7 +67,7 @@ func TestAgent_IsHeldWhileRejoinMayBeUnfinished(t *testing.T) {
 }
 
 func TestSteps_WaitUntilEpochIsSaved(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		w, done := newWiredAgent(t).start().load(snapshotOf(steadyRecord(5, "db2"))), make(chan error, 1)
 		w.host.executor.Gate = hostgate.NewFallback()
 		go func() {
@@ -92,7 +93,7 @@ func TestSupersededAgent_StaysFencedAfterRestart(t *testing.T) {
 			}
 		},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testsuite.RunInVirtualTime(t, func(t *testing.T) {
 			old := snapshotOf(steadyRecord(5, "db1"))
 			w := newWiredAgent(t).start().load(old)
 			learn(w)

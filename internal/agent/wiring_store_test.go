@@ -11,6 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestRecordSwap_KeepsConditionsOfDecision(t *testing.T) {
@@ -52,7 +53,7 @@ func TestRecordSwap_KeepsConditionsOfDecision(t *testing.T) {
 }
 
 func TestRecordSwap_ChangesNoVotersWithoutTheirGrants(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		p := newWiredAgent(t).start().loop.swapper
 		p.swap = func(context.Context, recordSwapRequest) (cluster.Revision, error) {
 			t.Error("the record is written")
@@ -88,7 +89,7 @@ func TestLeaseInExternalStore_NamesAgentAndIsolationLimit(t *testing.T) {
 }
 
 func TestPublisher_ConfirmsOnlyStoredValuesAndRetriesNewest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		results, confirmed := make(chan error), make(chan int, 3)
 		p := newStoreValuePublisher(time.Second, func(context.Context, int) (cluster.Revision, error) { return 1, <-results },
 			func(v int, _ cluster.Revision) { confirmed <- v })

@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // runLongCommand runs body as `baton rejoin` in virtual time. width is the terminal width; 0 means
@@ -18,7 +18,7 @@ import (
 func runLongCommand(t *testing.T, width int, format string, body func(*Env)) (stdout, stderr string) {
 	t.Helper()
 	var out, errOut strings.Builder
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		e := &Env{Out: &out, Err: &errOut, barWidth: func() int { return width }}
 		root := &cobra.Command{Use: "baton"}
 		root.AddCommand(&cobra.Command{Use: "rejoin", Annotations: newRejoinCommand(e).Annotations,

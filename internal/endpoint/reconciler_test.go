@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/endpoint"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // fakeEndpoint is an in-memory endpoint into which a test can inject errors.
@@ -102,7 +103,7 @@ func targetDB1() endpoint.Target { return endpoint.Target{Epoch: 1, Node: "db1"}
 func targetDB2() endpoint.Target { return endpoint.Target{Epoch: 2, Node: "db2"} }
 
 func TestReconciler_SetsTargetImmediately(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		b := &fakeEndpoint{}
 		r := startReconciler(t, b)
 		synctest.Wait()
@@ -126,7 +127,7 @@ func TestReconciler_SetsTargetImmediately(t *testing.T) {
 }
 
 func TestReconciler_RepairsExternalChange(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		b := &fakeEndpoint{}
 		r := startReconciler(t, b)
 		r.SetTarget(targetDB1())
@@ -142,7 +143,7 @@ func TestReconciler_RepairsExternalChange(t *testing.T) {
 
 func TestReconciler_SupersededNodeRepairsNothing(t *testing.T) {
 	for want, err := range map[string]error{"db1": nil, "db2": errors.New("superseded")} {
-		synctest.Test(t, func(t *testing.T) {
+		testsuite.RunInVirtualTime(t, func(t *testing.T) {
 			b := &fakeEndpoint{}
 			r := startReconciler(t, b, func(r *endpoint.Reconciler) { r.CheckNotSuperseded = func(context.Context) error { return err } })
 			r.WatchEpoch(true)
@@ -161,7 +162,7 @@ func TestReconciler_SupersededNodeRepairsNothing(t *testing.T) {
 
 // The last observed target may be outdated after Observe has failed for minutes.
 func TestReconciler_MarksStateStaleWhenObserveFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		b := &fakeEndpoint{}
 		r := startReconciler(t, b)
 		r.SetTarget(targetDB1())
@@ -184,7 +185,7 @@ func TestReconciler_MarksStateStaleWhenObserveFails(t *testing.T) {
 }
 
 func TestReconciler_ReplacesValueNotWrittenByBaton(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		b := &fakeEndpoint{}
 		r := startReconciler(t, b)
 		r.SetTarget(targetDB1())
@@ -205,7 +206,7 @@ func TestReconciler_ReplacesValueNotWrittenByBaton(t *testing.T) {
 }
 
 func TestReconciler_UndoesLateWriteFromOldEpoch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		b := &fakeEndpoint{}
 		r := startReconciler(t, b)
 		r.SetTarget(targetDB2())
@@ -220,7 +221,7 @@ func TestReconciler_UndoesLateWriteFromOldEpoch(t *testing.T) {
 }
 
 func TestReconciler_ReportsFailureAndRetriesWithBackoff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		b := &fakeEndpoint{setErr: errors.New("the zone refuses updates")}
 		r := startReconciler(t, b)
 		r.SetTarget(targetDB1())
@@ -243,7 +244,7 @@ func TestReconciler_ReportsFailureAndRetriesWithBackoff(t *testing.T) {
 }
 
 func TestReconciler_FailedObserveChangesNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		b := &fakeEndpoint{}
 		r := startReconciler(t, b)
 		r.SetTarget(targetDB1())
@@ -262,7 +263,7 @@ func TestReconciler_FailedObserveChangesNothing(t *testing.T) {
 }
 
 func TestReconciler_JoinsErrorsOnOneLine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		cause := errors.New("connection refused")
 		b := &fakeEndpoint{setErr: errors.Join(fmt.Errorf("query 10.0.0.1: %w", cause), errors.New("query 10.0.0.2: no response"))}
 		r := startReconciler(t, b)
@@ -276,7 +277,7 @@ func TestReconciler_JoinsErrorsOnOneLine(t *testing.T) {
 }
 
 func TestReconciler_TimesOutHangingEndpoint(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		b := &fakeEndpoint{hangs: true}
 		r := startReconciler(t, b)
 		r.SetTarget(targetDB1())
@@ -289,7 +290,7 @@ func TestReconciler_TimesOutHangingEndpoint(t *testing.T) {
 }
 
 func TestReconciler_CancelsWorkWhenTargetIsCleared(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		b := &fakeEndpoint{hangs: true}
 		r := startReconciler(t, b)
 		r.SetTarget(targetDB1())
@@ -308,7 +309,7 @@ func TestReconciler_CancelsWorkWhenTargetIsCleared(t *testing.T) {
 }
 
 func TestReconciler_StopsIfEndpointHasNewerEpoch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		b := &fakeEndpoint{setErr: &endpoint.StaleEpochError{Endpoint: "board", Requested: 1, Known: 2}}
 		r := startReconciler(t, b)
 		r.SetTarget(targetDB1())
@@ -321,7 +322,7 @@ func TestReconciler_StopsIfEndpointHasNewerEpoch(t *testing.T) {
 }
 
 func TestReconciler_RepeatsSetOnUnobservableEndpoint(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		b := &fakeEndpoint{observeErr: endpoint.ErrUnobservable}
 		r := startReconciler(t, b)
 		r.SetTarget(targetDB1())
@@ -360,7 +361,7 @@ func (b retryAfterError) RetryAfter() time.Duration { return b.Duration }
 func TestReconciler_LimitsRetryAfterToOneMinute(t *testing.T) {
 	for retryAfter, want := range map[time.Duration]int64{0: 4, 25 * time.Second: 2,
 		time.Hour: 1} { // retries after 1, 3 and 7 s; after 25 s; after one minute
-		synctest.Test(t, func(t *testing.T) {
+		testsuite.RunInVirtualTime(t, func(t *testing.T) {
 			b := &failingEndpoint{err: retryAfterError{retryAfter}}
 			r := startReconciler(t, b)
 			r.SetTarget(targetDB1())
@@ -405,7 +406,7 @@ func (t *fakeMaintainer) DoPeriodicWork(ctx context.Context, target endpoint.Tar
 }
 
 func TestReconciler_DoesPeriodicWorkAfterConverging(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		b := &fakeMaintainer{fakeEndpoint: &fakeEndpoint{setErr: errors.New("the zone refuses updates")}}
 		r := startReconciler(t, b)
 		r.SetTarget(targetDB1())
@@ -442,7 +443,7 @@ func (a *fakeHostLocal) EnsureStandbyState(ctx context.Context) error {
 }
 
 func TestReconciler_PutsLocalEndpointOnStandbyIfNoTarget(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		a := &fakeHostLocal{}
 		r := startReconciler(t, a)
 		synctest.Wait()
@@ -494,7 +495,7 @@ func (c *fakeStatusReporter) StatusText() string {
 }
 
 func TestReconciler_ReportsStatusTextOfLastPoll(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		r := startReconciler(t, &fakeStatusReporter{})
 		r.SetTarget(targetDB1())
 		synctest.Wait()

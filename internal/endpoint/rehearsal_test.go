@@ -10,12 +10,13 @@ import (
 
 	"github.com/baton-db/baton/internal/endpoint"
 	"github.com/baton-db/baton/internal/platform/httpclient"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestRehearsal_ReportsOnlyLastingLackOfAccess(t *testing.T) {
 	for err, isProblem := range map[error]bool{errors.New("denied"): true, endpoint.ErrUnmanagedTarget: false, endpoint.ErrUnobservable: false,
 		&httpclient.StatusError{Status: 429, RetryDelay: time.Second}: false} {
-		synctest.Test(t, func(t *testing.T) {
+		testsuite.RunInVirtualTime(t, func(t *testing.T) {
 			b := &fakeEndpoint{observeErr: err}
 			r := startReconciler(t, b)
 			r.SetCandidate("db2")
@@ -35,7 +36,7 @@ func TestRehearsal_ReportsOnlyLastingLackOfAccess(t *testing.T) {
 }
 
 func TestRehearsal_DoesNotDelayNewTarget(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		b := &fakeEndpoint{hangs: true}
 		r := startReconciler(t, b)
 		r.SetCandidate("db2")
@@ -64,7 +65,7 @@ func (c *readCounter) Observe(ctx context.Context) (endpoint.Target, error) {
 }
 
 func TestRehearsal_UsesLittleQuota(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		b := &readCounter{}
 		r := startReconciler(t, b, func(r *endpoint.Reconciler) { r.Timing.PollInterval = 5 * time.Minute })
 		expectReads := func(who string, period time.Duration, want int64) {

@@ -9,10 +9,11 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/endpoint"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestReconciler_WaitsAsRequestedAfterThrottledRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		b := &fakeStatusReporter{}
 		b.observeErr = retryAfterError{40 * time.Second}
 		startReconciler(t, b).SetTarget(targetDB1())
@@ -25,7 +26,7 @@ func TestReconciler_WaitsAsRequestedAfterThrottledRead(t *testing.T) {
 }
 
 func TestReconciler_DoesNotReadAfterThrottledSet(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		b := &fakeStatusReporter{}
 		b.setErr = retryAfterError{time.Second}
 		r := startReconciler(t, b)
@@ -56,7 +57,7 @@ func callTimes(t *testing.T, e endpoint.Endpoint, kind endpoint.CallKind, timing
 }
 
 func TestReconciler_RetriesWithJitterAndLimitedPause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		timing := endpoint.Timing{CallTimeout: time.Second, PollInterval: time.Hour, RetryDelay: time.Second}
 		first := callTimes(t, &failingEndpoint{err: errors.New("refused")}, endpoint.CallSet, timing)
 		second := callTimes(t, &failingEndpoint{err: errors.New("refused")}, endpoint.CallSet, timing)
@@ -79,7 +80,7 @@ func (*fakeMetered) RecheckDelays() []time.Duration {
 }
 
 func TestReconciler_PollsQuotaLimitedEndpointRarely(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		got := callTimes(t, &fakeMetered{}, endpoint.CallObserve, endpoint.Timing{CallTimeout: time.Second, PollInterval: 5 * time.Minute,
 			RetryDelay: 100 * time.Millisecond, Jitter: func() float64 { return 0 }})
 		if want := []time.Duration{0, 2 * time.Second, 32 * time.Second, 332 * time.Second}; !slices.Equal(got, want) {
@@ -89,7 +90,7 @@ func TestReconciler_PollsQuotaLimitedEndpointRarely(t *testing.T) {
 }
 
 func TestWatchEpoch_ChecksOftenUntilAPIThrottles(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		var calls atomic.Int32
 		e := &fakeMetered{}
 		r := startReconciler(t, e, func(r *endpoint.Reconciler) {

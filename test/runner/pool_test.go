@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/baton-db/baton/internal/platform/testsuite"
@@ -29,7 +28,7 @@ func TestSchedule_StartsLongestFirstWithinSlots(t *testing.T) {
 	for name, seconds := range map[string]int{exclusive: 1, heavy: 10, "long": 30, "medium": 20, "TestSemiSync_A": 4, "TestSemiSync_B": 4, "short": 5} {
 		tests, times[name] = append(tests, poolTest{name: name}), usage{wall: time.Duration(seconds) * time.Second}
 	}
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		var mu sync.Mutex
 		began, starts := time.Now(), map[string]float64{}
 		schedule(planPool(tests, times, 3), 3, func(j poolJob) {
@@ -130,7 +129,7 @@ func TestSchedule_AddsFourthJobOnlyIfAllAreLight(t *testing.T) {
 		{[]poolJob{busy, light, light, light}, 2 * time.Minute},
 		{[]poolJob{light, light, light, busy}, 2 * time.Minute},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testsuite.RunInVirtualTime(t, func(t *testing.T) {
 			start := time.Now()
 			schedule(tt.jobs, 3, func(j poolJob) { <-time.After(j.expected) })
 			if got := time.Since(start); got != tt.want {

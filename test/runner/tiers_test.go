@@ -6,8 +6,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // repositoryPool enters the root of the repository and returns the tests of the pool.
@@ -37,7 +38,7 @@ func replayPart(t *testing.T, all []poolTest, name string) (took time.Duration, 
 			unrecorded = append(unrecorded, test.id())
 		}
 	}
-	synctest.Test(t, func(*testing.T) {
+	testsuite.RunInVirtualTime(t, func(*testing.T) {
 		start := time.Now()
 		schedule(planPool(tests, times, 3), 3, func(j poolJob) { <-time.After(j.expected) })
 		took = time.Since(start)

@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
@@ -20,6 +19,7 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // pairEvent is what happens to two servers and a witness while a call is broken.
@@ -150,9 +150,8 @@ func (b *callBreaker) install(w *world, h *host, isOldPrimary bool) {
 }
 
 func runWithBrokenCall(t *testing.T, tc brokenCallCase) *callBreaker {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // see Run
 	b := &callBreaker{brokenCallCase: tc, calls: map[serverCall]int{}}
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, Plan{Flavor: tc.flavor, HasWitness: true, Durability: cluster.Lossless})
 		defer c.close()
 		if c.awaitRecovery() {

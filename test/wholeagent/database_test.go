@@ -2,20 +2,18 @@ package wholeagent
 
 import (
 	"context"
-	"runtime"
 	"testing"
-	"testing/synctest"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/dbtest"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestDatabase_BehavesLikeRealServersInFailover(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // see Run
 	for _, name := range []string{flavor.MySQL, flavor.MariaDB} {
-		synctest.Test(t, func(t *testing.T) {
+		testsuite.RunInVirtualTime(t, func(t *testing.T) {
 			t.Log(name)
 			c := startModel(t, Plan{Flavor: name, Durability: cluster.Lossless})
 			defer c.close()

@@ -3,12 +3,10 @@ package wholeagent
 import (
 	"bytes"
 	"context"
-	"runtime"
 	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/baton-db/baton/internal/coord/store"
@@ -16,6 +14,7 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 	"github.com/baton-db/baton/test/sim"
 )
 
@@ -97,9 +96,8 @@ func (p *writePause) recordStoreWrites(w *world, writes <-chan store.EventBatch)
 }
 
 func recordWritePause(t *testing.T, flavorName string, event FaultKind) *writePause {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // see Run
 	p := &writePause{calls: map[*host][]string{}}
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		// The agents align their polls to the real start of the process. Begin at the same offset in every run.
 		time.Sleep(100 * 365 * 24 * time.Hour)
 		time.Sleep(clock.TimeUntilNextTick(time.Minute))

@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 const (
@@ -30,10 +29,7 @@ type Result struct {
 
 // Run starts the plan's cluster and injects its faults.
 func Run(t *testing.T, plan Plan) (result Result) {
-	// In Go 1.26, all timers of a bubble share one context of the race detector, which crashes if two
-	// threads use it at once.
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, plan)
 		defer c.close()
 		c.awaitRecovery()

@@ -4,10 +4,10 @@ import (
 	"context"
 	"io"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 type exitingProcess struct{}
@@ -32,7 +32,7 @@ func TestSender_ReadsLogOfExitingServerOnlyBehindFence(t *testing.T) {
 }
 
 func TestReceiver_GivesRespondingAgentTheConfiguredTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		slow := pipeFromSender(func(_ context.Context, _ cluster.NodeName, q Request, w io.Writer) error {
 			<-time.After(q.Limit - time.Second)
 			_, err := io.WriteString(w, "log")

@@ -13,10 +13,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/convergence"
 	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestKeepaliveMonitor_PollsOnlyWhilePrimary(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		var serves atomic.Bool
 		var segments atomic.Uint32
 		serves.Store(true)

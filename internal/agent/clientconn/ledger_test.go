@@ -15,6 +15,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // fakeSockets is a fake for the kernel's socket list.
@@ -137,7 +138,7 @@ func wantLedger(t *testing.T, k *ConnectionTracker, want string) {
 }
 
 func TestConnectionTracker_CopiesClientConnectionsOfPrimary(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		l := newLedgerPair(t, 3)
 		wantLedger(t, l.db2, ": no primary is serving clients")
 		l.kernel.set(1, 2)
@@ -210,7 +211,7 @@ func TestConnectionTracker_CopiesClientConnectionsOfPrimary(t *testing.T) {
 
 // A frozen primary keeps its streams open and sends nothing.
 func TestConnectionTracker_ReopensIdleUpdateStream(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		l := newLedgerPair(t, 3)
 		var opened int
 		l.db2.Stream = func(ctx context.Context, _ cluster.NodeName) (io.ReadCloser, error) {
@@ -242,7 +243,7 @@ func TestConnectionTracker_ExpensiveScanIncreasesInterval(t *testing.T) {
 
 // If the kernel's socket list cannot be opened, the ledger retries.
 func TestConnectionTracker_RetriesOpeningSocketList(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		var log strings.Builder
 		k := NewConnectionTracker(Options{Self: "db1", Limit: 3, Log: slog.New(slog.NewTextHandler(&log, nil))}) // without an address
 		ctx, end := context.WithCancel(t.Context())

@@ -8,6 +8,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/fence/conntable"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestStaleConnResetter_SkipsConnectionsToVIPOfOtherSite(t *testing.T) {
@@ -23,7 +24,7 @@ func TestStaleConnResetter_SkipsConnectionsToVIPOfOtherSite(t *testing.T) {
 }
 
 func TestConnectionTracker_DoesNotWaitForPrimaryWithoutVIPs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		l := newLedgerPair(t, 3)
 		synctest.Wait()
 		l.db2.HasNoVIPs = func(n cluster.NodeName) bool { return n == "db1" }

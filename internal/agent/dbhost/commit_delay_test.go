@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 type delayedServer struct{ delay time.Duration }
@@ -18,7 +20,7 @@ func (s *delayedServer) SetCommitDelay(_ context.Context, d time.Duration) error
 func (*delayedServer) RestoreSettings(context.Context) error { return nil }
 
 func TestCommitDelay_EndsWithItsSwitchoverOrTheAgent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		server := &delayedServer{}
 		delay := newCommitDelay(server, slog.New(slog.DiscardHandler))
 		ctx, stopAgent := context.WithCancel(t.Context())

@@ -12,6 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/platform/proc"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // startProgramNamed returns once the program runs, because its arguments appear in /proc only then.
@@ -98,7 +99,7 @@ func TestCrashHandler_CountsAsExitOnlyIfNoWriteCanBeConfirmed(t *testing.T) {
 			fact: cluster.Fact{Node: "db1", ServingEpoch: 5, Server: cluster.ServerFact{State: cluster.ServerUp,
 				Flavor: flavor.MySQL, Version: "8.4.2", SemiSyncSource: cluster.SemiSyncFact{Enabled: true}}}}
 		tt.edit(&c)
-		synctest.Test(t, func(t *testing.T) {
+		testsuite.RunInVirtualTime(t, func(t *testing.T) {
 			p, signals := c.watch(t)
 			p.find(t.Context()) // the server still listens and answers
 			var state cluster.ServerState

@@ -7,12 +7,12 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/platform/proc"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 var errUnknownCause = errors.New("an unknown error")
@@ -38,7 +38,7 @@ func TestServerProcess_IsDeadOnlyWithEvidence(t *testing.T) {
 			t.Errorf("after the search result %v: alive: %t, exited: %t", findErr, p.Alive(), p.HasExited())
 		}
 	}
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		p := newFakeProcess(nil)
 		id, _ := p.find(t.Context())
 		go p.watch(t.Context(), id)
@@ -53,7 +53,7 @@ func TestDeletedSocket_IsShutdownOnlyIfPortsAreClosed(t *testing.T) {
 		err                     error
 		isListening, isShutdown bool
 	}{{isShutdown: true}, {isListening: true}, {err: errUnknownCause}} {
-		synctest.Test(t, func(t *testing.T) {
+		testsuite.RunInVirtualTime(t, func(t *testing.T) {
 			p, events := newFakeProcess(nil), make(chan proc.Event)
 			defer close(events)
 			p.platform.IsListening = func(context.Context, []uint16) (bool, error) { return tt.isListening, tt.err }
@@ -70,7 +70,7 @@ func TestDeletedSocket_IsShutdownOnlyIfPortsAreClosed(t *testing.T) {
 
 func TestExitingServer_KeepsItsGateAndData(t *testing.T) {
 	for state, isGone := range map[proc.State]bool{ShuttingDown: false, proc.Exiting: false, proc.Gone: true} {
-		synctest.Test(t, func(t *testing.T) {
+		testsuite.RunInVirtualTime(t, func(t *testing.T) {
 			h := &Host{process: newFakeProcess(syscall.ENOENT), Database: unsupportedServer{}}
 			h.process.setState(state)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -3,7 +3,6 @@ package dbhost
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/baton-db/baton/internal/agent/executor"
@@ -12,6 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/core/detect"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // Only a write that completed, or that was rejected on purpose, shows that the server works. A
@@ -50,7 +50,7 @@ func (r *writeResultRecorder) OnWriteProbeResult(p WriteProbeResult) { r.last = 
 // A primary was replaced because its disk was full, and the disk was then fixed. If the failure
 // were not cleared, the node would be replaced again as soon as it became the primary.
 func TestWriteProbe_ClearsFailureAfterDemotion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		l := &writeResultRecorder{last: WriteProbeResult{FailureDetail: "disk full"}}
 		c := &config.Config{Node: "db1"}
 		c.Detection.Normal = time.Second

@@ -18,6 +18,7 @@ import (
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/endpoint"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // fakeEndpoint remembers its last target. Its calls take a configurable time.
@@ -87,7 +88,7 @@ func TestOnTick_SetsTargetsOfSharedAndHostLocalEndpoints(t *testing.T) {
 		}, "", "", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testsuite.RunInVirtualTime(t, func(t *testing.T) {
 				r := newFixture()
 				r.Cache.Record.Phase, r.Cache.Record.Primary = tt.phase, tt.primary
 				var app, proxy fakeEndpoint
@@ -132,7 +133,7 @@ func TestEndpointStatus_ShowsProblemOnNonPrimaryNode(t *testing.T) {
 }
 
 func TestCallStats_RecordsLatencyOfEndpointCalls(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		r := newFixture()
 		r.addEndpoints(&fakeEndpoint{set: 40 * time.Millisecond, observe: 3 * time.Millisecond, fails: 1}, &fakeEndpoint{})
 		r.run(t)

@@ -12,10 +12,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/endpoint"
 	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestOnTick_UpdatesHostLocalEndpointOnlyForPrimaryInItsSite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		r := newFixture()
 		r.Manager = &Manager{opts: r.options(&config.Config{Node: "db1", Nodes: []config.Node{{Name: "db1", Site: "a"}}}),
 			servers: map[cluster.NodeName]netip.AddrPort{"db1": netip.MustParseAddrPort("10.0.0.1:3306")}}
@@ -42,7 +43,7 @@ func TestOnTick_CutOffPrimaryFindsRecoveryDespiteLongCheckInterval(t *testing.T)
 		"all nodes respond":          {[3]string{"a", "a", "b"}, 0, false},
 		"the other site responds":    {[3]string{"a", "b", "a"}, time.Minute, false},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testsuite.RunInVirtualTime(t, func(t *testing.T) {
 			r, shared, found := newFixture(), &meteredEndpoint{}, false
 			r.Manager = &Manager{opts: r.options(&config.Config{Node: "db1"}),
 				servers: map[cluster.NodeName]netip.AddrPort{"db1": netip.MustParseAddrPort("10.0.0.1:3306")}}

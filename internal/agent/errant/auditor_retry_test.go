@@ -12,6 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/logmatch"
 	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 type serverWithoutLogList struct{ db.Server }
@@ -21,7 +22,7 @@ func (serverWithoutLogList) BinaryLogs(context.Context) ([]string, error) {
 }
 
 func TestAuditor_RetriesAsSoonAsServerReturns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		var attempts atomic.Int32
 		a := &auditor{wake: make(chan struct{}, 1), Options: Options{AuditDir: t.TempDir(), Database: serverWithoutLogList{},
 			Log: slog.New(slog.DiscardHandler), OnAudit: func(gtid.Set, cluster.ErrantSummary) { attempts.Add(1) }}}

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -18,6 +17,7 @@ import (
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
 	"github.com/baton-db/baton/internal/platform/atomicfile"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestAckClassifier_JudgesEachTransaction(t *testing.T) {
@@ -126,7 +126,7 @@ func TestRowComparison_RequestsRowsInBatches(t *testing.T) {
 
 // The operator may stop the server of a held node, and a new audit would then fail.
 func TestAuditor_MeasuresRecloneAgainAndKeepsReport(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		dir, errant := t.TempDir(), gtid.MustParse("0-1-5")
 		report := filepath.Join(dir, "7")
 		summary := txreport.Summary{Errant: errant, Transactions: 1, Unacknowledged: 1, UndoInfo: txreport.UndoInfo{Blocker: "DDL"}}

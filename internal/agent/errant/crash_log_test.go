@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -17,6 +16,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
 	"github.com/baton-db/baton/internal/platform/atomicfile"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // newTestArchive returns a crashBinlogArchive for a server, and a pointer to the condition that it
@@ -286,7 +286,7 @@ func TestDroppedTransactions_NoticeDoesNotHideWarning(t *testing.T) {
 }
 
 func TestDroppedTransactions_WarningEndsSoonAfterReportIsMoved(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		warnings := make(chan string, 2)
 		o := Options{AuditDir: t.TempDir(), OnDropped: func(reason cluster.Reason, detail, _ string) {
 			if reason == cluster.RecoveryTruncatedBinlog {

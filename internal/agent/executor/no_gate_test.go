@@ -3,10 +3,10 @@ package executor
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 type missingGate struct{ strictGate }
@@ -21,7 +21,7 @@ func (missingGate) BlockReplicationSources(context.Context, ...cluster.NodeName)
 func TestHostWithoutGate_ReliesOnServerAlone(t *testing.T) {
 	for kind, operation := range map[reconcile.StepKind]string{reconcile.StepFence: "read-only", reconcile.StepDrain: "read-only",
 		reconcile.StepElectionPromise: "stop receiver"} {
-		synctest.Test(t, func(t *testing.T) {
+		testsuite.RunInVirtualTime(t, func(t *testing.T) {
 			s := newStrictHost(t)
 			s.Gate, s.server.ReadOnly = missingGate{strictGate{s: s}}, false
 			if _, err := s.execute(reconcile.Step{StepKind: kind}); err != nil || !s.did(operation) {

@@ -4,11 +4,11 @@ import (
 	"context"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // newServiceHost returns an active service node whose listed operations fail. It has no process and
@@ -81,7 +81,7 @@ func (virtualTime) Now() cluster.Instant { return cluster.Instant(time.Now().Uni
 
 // runInBubble runs a subtest under package synctest.
 func runInBubble(t *testing.T, name string, test func(*testing.T)) {
-	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+	t.Run(name, func(t *testing.T) { testsuite.RunInVirtualTime(t, test) })
 }
 
 func TestServiceDrain_LetsRequestsFinishBeforePausingClients(t *testing.T) {
@@ -91,7 +91,7 @@ func TestServiceDrain_LetsRequestsFinishBeforePausingClients(t *testing.T) {
 		"clients that never rest": {time.Hour, serviceDrainTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testsuite.RunInVirtualTime(t, func(t *testing.T) {
 				s, h := newServiceHost()
 				begun := time.Now()
 				h.Time = virtualTime{}

@@ -7,12 +7,12 @@ import (
 	"reflect"
 	"slices"
 	"testing"
-	"testing/synctest"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // stepContract says what a step must achieve on a strictHost.
@@ -34,7 +34,7 @@ var disturbances = map[string]func(*strictHost) error{
 func checkContracts(t *testing.T, contracts map[string]stepContract) {
 	for name, c := range contracts {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testsuite.RunInVirtualTime(t, func(t *testing.T) {
 				calls, err := c.run(t, -1, nil)
 				if c.isDone != nil && err != nil {
 					t.Fatalf("the step fails without a fault: %v", err)

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/baton-db/baton/internal/coord/store"
@@ -14,6 +13,7 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 const responseDelay = 70 * time.Millisecond
@@ -49,7 +49,6 @@ func startRenewer(t *testing.T, cache node.ClusterCache) *grantors {
 		Renew: g.renew, RequestVote: g.vote, ExtendInKernel: g.extend, Clock: g.clock, Log: slog.New(slog.DiscardHandler),
 		StoreDowntime: func(cluster.Instant) time.Duration { return time.Minute }, OnRenewed: func(cluster.Instant) {}, OnLateRenewal: func(string) {}})
 	go g.Run(t.Context())
-	synctest.Wait() // in Go 1.26, the race detector can crash if two threads fire timers of one bubble at once
 	go g.RunRenewalsByVoters(t.Context())
 	t.Cleanup(func() { time.Sleep(time.Second) }) // for the last responses
 	cache.RecordRev = 1
@@ -118,7 +117,7 @@ func (g *grantors) stopGranting() {
 func withOpenGate(t *testing.T, name string, test func(*testing.T, *grantors)) {
 	for mode, voters := range map[string][]cluster.NodeName{"store": nil, "voters": threeVoters} {
 		t.Run(name+"/"+mode, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testsuite.RunInVirtualTime(t, func(t *testing.T) {
 				g := startRenewer(t, node.ClusterCache{Record: cluster.Record{Voters: voters}})
 				for _, other := range []cluster.Epoch{4, 6} {
 					if g.holds(other) || g.OpenGate(t.Context(), other) == nil || g.gateTimeLeft() > 0 {
@@ -213,7 +212,7 @@ func TestExtendForRestart_ExtendsOnlyWhatWasGranted(t *testing.T) {
 }
 
 func TestRenewer_CoversLeaseOfPreviousAgent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		g := startRenewer(t, node.ClusterCache{InitialRecord: node.FirstSeenRecord{Record: &cluster.Record{}, Rev: 1},
 			Lease: lease.Observation{Rev: 3, Holder: "db1", Agent: "old", SeenAt: cluster.Instant(time.Hour), Length: time.Minute}})
 		g.locked(func() {
@@ -225,7 +224,7 @@ func TestRenewer_CoversLeaseOfPreviousAgent(t *testing.T) {
 }
 
 func TestRenewer_TellsVotersAboutOutageAndReleasedLease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		released := &cluster.ReleasedLease{Node: "db2"}
 		g := startRenewer(t, node.ClusterCache{Record: cluster.Record{Voters: threeVoters, Released: released}})
 		g.locked(func() {
@@ -239,7 +238,7 @@ func TestRenewer_TellsVotersAboutOutageAndReleasedLease(t *testing.T) {
 // The lease moves to the store, which grants nothing afterwards. The old voters still grant it.
 func TestVoterChange_OldVotersCountOnlyAfterDefiniteRefusal(t *testing.T) {
 	for result, keepsLease := range map[error]bool{nil: false, store.ErrOutcomeUnknown: false, context.DeadlineExceeded: false, store.ErrConflict: true} {
-		synctest.Test(t, func(t *testing.T) {
+		testsuite.RunInVirtualTime(t, func(t *testing.T) {
 			g := startRenewer(t, node.ClusterCache{Record: cluster.Record{Voters: threeVoters}})
 			g.locked(func() { g.storeErr = store.ErrOutcomeUnknown })
 			sent := g.clock()

@@ -13,6 +13,7 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestPrepareVoterChange_DoesNotRepeatVoteRequestAtOnce(t *testing.T) {
@@ -30,7 +31,7 @@ func TestPrepareVoterChange_DoesNotRepeatVoteRequestAtOnce(t *testing.T) {
 
 // Without a desired lease, Run waits for the agent's common tick. A promotion must not wait for that tick.
 func TestRenewer_AcquiresLeaseWithoutWaitingForTick(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		var writes atomic.Int64
 		s := cluster.Settings{Lease: 4 * time.Hour, RenewInterval: time.Hour, StoreTimeout: time.Hour}
 		k := NewRenewer(node.LeaseHolder{Settings: s, Self: "db1"}, RenewerOptions{OnRenewed: func(cluster.Instant) {},

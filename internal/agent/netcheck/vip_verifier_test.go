@@ -21,6 +21,7 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/vip"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // fakeNetwork simulates what the other nodes see of db2's VIP, and records how db2 reacts.
@@ -135,7 +136,7 @@ func (n *fakeNetwork) events() map[timeline.Step][]string {
 // The previous primary is down, db3 has missed the first announcement, and the witness sees no
 // problem.
 func TestVIPVerifier_ChecksVIPsAfterNodeBecomesPrimary(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		n := newFakeNetwork()
 		n.setLookup("db3", vip.LookupResult{Interface: "eth0", Answers: repliesFrom(macDB2), Cached: macDB1})
 		n.setLookup("w1", vip.LookupResult{Interface: "ens3", Answers: repliesFrom(macDB2)})
@@ -214,7 +215,7 @@ func TestVIPVerifier_ChecksVIPsAfterNodeBecomesPrimary(t *testing.T) {
 // The previous primary is not asked immediately, because it releases the VIPs shortly after the new
 // primary binds them.
 func TestVIPVerifier_AsksPreviousPrimaryIfNoOtherPeerExists(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		n := newFakeNetwork()
 		n.Others = []cluster.NodeName{"db1"}
 		n.setLookup("db1", vip.LookupResult{Interface: "eth0", LocalCopies: []string{"10.77.0.10/32 on eth0"}})
@@ -269,7 +270,7 @@ func TestVIPVerifier_NodeBehindRouterUsesICMPEcho(t *testing.T) {
 			"ok: no echo reaches db2, neither at 10.77.0.10 via 10.78.1.1 on eth0 nor at 10.77.0.12", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testsuite.RunInVirtualTime(t, func(t *testing.T) {
 				n := newFakeNetwork()
 				n.Others, n.reaches = []cluster.NodeName{"w1"}, map[cluster.NodeName][]string{"w1": tt.reaches}
 				n.VIPPlacements = func() (map[netip.Addr]vip.BoundLocation, error) {

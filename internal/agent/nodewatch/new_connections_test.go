@@ -4,10 +4,10 @@ import (
 	"context"
 	"log/slog"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // loginCounter is a prober with a fixed result, and the clock of a synctest bubble.
@@ -37,7 +37,7 @@ func TestLoginProbe_SlowsDownOnlyForWorkingServers(t *testing.T) {
 		"logging replica": {false, true, cluster.HealthUp, 2},
 		"failed replica":  {false, true, cluster.HealthDown, 30},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testsuite.RunInVirtualTime(t, func(t *testing.T) {
 			p := &loginCounter{begun: time.Now(), state: c.state}
 			w := &Watcher{prober: p, clock: p.Now, log: slog.New(slog.DiscardHandler), isPrimary: func() bool { return c.isPrimary },
 				isLoginLogged: func() bool { return c.isLogged }, updateView: func(func(*cluster.NodeView)) {}, onHostBlocked: func(bool) {}}

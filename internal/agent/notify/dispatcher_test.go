@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // fakeSender is a Sender that can be made to fail or hang.
@@ -63,7 +65,7 @@ func startDispatcher(t *testing.T, log *bytes.Buffer, receivers ...Receiver) *Di
 }
 
 func TestDispatcher_FailingReceiverDoesNotBlockOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		healthy, hung, refuses := &fakeSender{}, &fakeSender{hangs: true}, &fakeSender{err: errors.New("no")}
 		var log bytes.Buffer
 		b := startDispatcher(t, &log, Receiver{Name: "hung", Sender: hung}, Receiver{Name: "refuses", Sender: refuses},
@@ -96,7 +98,7 @@ func TestDispatcher_FailingReceiverDoesNotBlockOthers(t *testing.T) {
 }
 
 func TestDispatcher_LimitsQueueLengthAndDropsExpiredNotifications(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		gone := &fakeSender{err: errors.New("no")}
 		var log bytes.Buffer
 		b := startDispatcher(t, &log, Receiver{Name: "gone", Sender: gone})
@@ -127,7 +129,7 @@ func TestDispatcher_LimitsQueueLengthAndDropsExpiredNotifications(t *testing.T) 
 }
 
 func TestDispatcher_FiltersByMinSeverity(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		sender := &fakeSender{}
 		var log bytes.Buffer
 		b := startDispatcher(t, &log, Receiver{Name: "grave", Sender: sender, MinSeverity: Warning})

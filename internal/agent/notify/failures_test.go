@@ -6,14 +6,14 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestDispatcher_ReportsLastingFailureUntilRepair(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		broken := &fakeSender{err: errors.New("no")}
 		b := startDispatcher(t, new(bytes.Buffer), Receiver{Name: "chat", Sender: broken}, Receiver{Name: "strict", Sender: &fakeSender{rejectID: "a"}})
 		expectAfter := func(d time.Duration, want string) {

@@ -7,11 +7,13 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // Without jitter, all senders would make their second attempt after exactly minRetryDelay.
 func TestDispatcher_AddsJitterToRetryDelays(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		var receivers []Receiver
 		for i := range 50 {
 			receivers = append(receivers, Receiver{Name: fmt.Sprint(i), Sender: &fakeSender{err: errors.New("no")}})

@@ -10,11 +10,13 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // A rejected notice blocks neither the notices queued behind it nor later ones.
 func TestQueue_RejectedNotificationDoesNotBlockOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		m := &fakeSender{rejectID: "1"}
 		var log bytes.Buffer
 		b := startDispatcher(t, &log, Receiver{Name: "chat", Sender: m})
@@ -65,7 +67,7 @@ func (d *fakeDingTalk) Send(_ context.Context, all ...Notice) error {
 }
 
 func TestQueue_RespectsRateLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		d := &fakeDingTalk{Webhook: Webhook{Kind: "dingtalk"}}
 		var log bytes.Buffer
 		b := startDispatcher(t, &log, Receiver{Name: "chat", Sender: d})

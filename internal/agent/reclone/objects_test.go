@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // listingServer is a fake server with user objects.
@@ -69,7 +69,7 @@ func TestAutomaticReclone_NeedsEveryObjectOnDonor(t *testing.T) {
 }
 
 func TestAutomaticReclone_BacksOffAfterFailures(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		r := newRecloneFixture(t)
 		var progress string
 		r.Database, r.ReportProgress = listingServer{err: errors.New("denied")}, func(text string, _ cluster.CopyProgress) { progress = text }

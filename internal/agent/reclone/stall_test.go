@@ -4,10 +4,10 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestRunWithStallTimeout_CancelsOnlyWithoutProgress(t *testing.T) {
@@ -20,7 +20,7 @@ func TestRunWithStallTimeout_CancelsOnlyWithoutProgress(t *testing.T) {
 		"a step without I/O is cancelled": {0, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testsuite.RunInVirtualTime(t, func(t *testing.T) {
 				var n uint64
 				err := runWithStallTimeout(t.Context(), func() uint64 { n += tt.bytesPerPoll; return n }, func(ctx context.Context) error {
 					clock.Sleep(ctx, 10*time.Hour)

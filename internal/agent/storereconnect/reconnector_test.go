@@ -6,8 +6,9 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // outageScenario defines how long the network is down and how long the store does not respond, both
@@ -21,7 +22,7 @@ type outageScenario struct {
 // idle threshold of each reset, and the number of dial attempts.
 func runReconnector(t *testing.T, s outageScenario) (at, idle []time.Duration, tries int64) {
 	var tried atomic.Int64
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		begun := time.Now()
 		p := &storeReconnector{
 			node: "db2", log: slog.New(slog.DiscardHandler),

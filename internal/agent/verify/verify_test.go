@@ -15,6 +15,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/drift"
 	"github.com/baton-db/baton/internal/db/compare"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 var orders = compare.TableName{Schema: "shop", Name: "orders"}
@@ -46,7 +47,7 @@ type call struct {
 }
 
 func withFixture(t *testing.T, c config.Verify, test func(*fixture)) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		f := &fixture{T: t, calls: make(chan call, 10), record: cluster.Record{Epoch: 1, Phase: cluster.PhaseSteady, Primary: "db1"},
 			own: cluster.Fact{Node: "db2", Mode: cluster.ModeActive,
 				Server: cluster.ServerFact{State: cluster.ServerUp, Version: "8.4.0", BinLog: true, Replica: cluster.ReplicaFact{Source: "db1", Receiver: true, Applier: true}}}}

@@ -24,6 +24,7 @@ import (
 	"github.com/baton-db/baton/internal/api/apitest"
 	"github.com/baton-db/baton/internal/api/public"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -257,7 +258,7 @@ func TestServe_DisconnectsSlowClients(t *testing.T) {
 		}, 10 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testsuite.RunInVirtualTime(t, func(t *testing.T) {
 				n, shop := primaryNode(), apitest.HealthyCluster()
 				n.snapshot = &shop
 				ctx, stop := context.WithCancel(t.Context())

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"testing/synctest"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -13,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestWriteError_ShowsWhetherWriteMayHaveBeenApplied(t *testing.T) {
@@ -149,7 +149,7 @@ func (s *flakyBackend) Watch(ctx context.Context, _ string, after cluster.Revisi
 }
 
 func TestWatch_ReportsInterruptionThenSendsSnapshot(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		in := New(&flakyBackend{failuresLeft: 3}, "shop", Options{}).Watch(ctx, 4)
 		if b := <-in; !errors.Is(b.Err, errBroken) || !errors.Is(b.Err, ErrNoQuorum) || b.Snapshot != nil {

@@ -6,8 +6,9 @@ import (
 	"errors"
 	"io"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestRateLimitedWriter_LimitsThroughput(t *testing.T) {
@@ -25,7 +26,7 @@ func TestRateLimitedWriter_LimitsThroughput(t *testing.T) {
 		"limit of one byte per second":    {func(n int) int64 { return map[bool]int64{true: 1}[n < 3] }, 3 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testsuite.RunInVirtualTime(t, func(t *testing.T) {
 				var out bytes.Buffer
 				start := time.Now()
 				w := NewRateLimitedWriter(t.Context(), &out, func() int64 { return tt.rate(out.Len()) })
@@ -44,7 +45,7 @@ func TestRateLimitedWriter_LimitsThroughput(t *testing.T) {
 }
 
 func TestRateLimitedWriter_StopsWhenContextEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2900*time.Millisecond)
 		defer cancel()
 		w := NewRateLimitedWriter(ctx, io.Discard, func() int64 { return 100 })

@@ -3,13 +3,14 @@ package sqlbase
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestStatusQuery_OutlastsCancellationButNotDeadline(t *testing.T) {
 	for cancelAfter, want := range map[time.Duration]time.Duration{0: statusGracePeriod, time.Hour: time.Second} {
-		synctest.Test(t, func(t *testing.T) {
+		testsuite.RunInVirtualTime(t, func(t *testing.T) {
 			start := time.Now()
 			caller, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer time.AfterFunc(cancelAfter, cancel).Stop()

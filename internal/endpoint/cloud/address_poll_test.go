@@ -4,12 +4,13 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestPollUntilDone_TimeoutErrorSaysWhatWasPending(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 1200*time.Millisecond)
 		defer cancel()
 		polls := 0
@@ -25,7 +26,7 @@ func TestPollUntilDone_TimeoutErrorSaysWhatWasPending(t *testing.T) {
 }
 
 func TestPollUntilDone_StopsOnSuccessOrError(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		polls := 0
 		if err := pollUntilDone(t.Context(), time.Second, func(context.Context) (bool, string, error) {
 			polls++

@@ -14,7 +14,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/baton-db/baton/internal/config"
@@ -23,6 +22,7 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/cloud"
 	"github.com/baton-db/baton/internal/endpoint/cloud/cloudtest"
 	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // The tests in this file run the real reconcilers and API clients of many clusters in virtual time.
@@ -193,7 +193,7 @@ func TestQuota_IdleClusterSendsUnderOneRequestPer100Seconds(t *testing.T) {
 	for kind := range dnsVendors() {
 		t.Run(kind, func(t *testing.T) {
 			a := newVendorAccount(t, kind, 1)
-			synctest.Test(t, func(t *testing.T) {
+			testsuite.RunInVirtualTime(t, func(t *testing.T) {
 				a.quota = unlimitedQuota()
 				a.clusters[0].startPrimary(t, db1Target())
 				time.Sleep(20 * time.Minute) // until the normal TTL is restored
@@ -228,7 +228,7 @@ func TestQuota_SimultaneousFailoversAllComplete(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := newVendorAccount(t, tt.kind, clusters)
-			synctest.Test(t, func(t *testing.T) {
+			testsuite.RunInVirtualTime(t, func(t *testing.T) {
 				a.quota = tt.quota()
 				var oldPrimaries []func()
 				for _, c := range a.clusters {

@@ -2,8 +2,9 @@ package clock
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestWithIdleTimeout_ExpiresOnlyWithoutProgress(t *testing.T) {
@@ -17,7 +18,7 @@ func TestWithIdleTimeout_ExpiresOnlyWithoutProgress(t *testing.T) {
 		"a hung server writes to its log": {100, time.Hour, limit},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testsuite.RunInVirtualTime(t, func(t *testing.T) {
 				began := time.Now()
 				ctx, cancel := WithIdleTimeout(t.Context(), limit, func() uint64 {
 					return tt.rate * uint64(min(time.Since(began), tt.works).Seconds())

@@ -2,12 +2,13 @@ package clock
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestPacer_DelaysOnlyAfterBurst(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		pacer := Pacer{Interval: time.Second, Burst: 3}
 		for range 2 {
 			start := time.Now()
@@ -22,7 +23,7 @@ func TestPacer_DelaysOnlyAfterBurst(t *testing.T) {
 }
 
 func TestWakeups_PacesLoopThatWakesItself(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		wake, start, iterations := make(chan struct{}, 1), time.Now(), 0
 		for range Wakeups(t.Context(), wake) {
 			if iterations++; iterations == 1100 {

@@ -4,8 +4,9 @@ import (
 	"context"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestBackoff_DoublesUpToMax(t *testing.T) {
@@ -23,7 +24,7 @@ func TestBackoff_DoublesUpToMax(t *testing.T) {
 }
 
 func TestSleep_ReturnsEarlyWhenContextIsDone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		began := time.Now()
 		if !Sleep(t.Context(), time.Minute) || time.Since(began) != time.Minute {
 			t.Errorf("Sleep returned after %s, want a full minute", time.Since(began))
@@ -54,7 +55,7 @@ func TestTimeUntilNextTick_IsNeverLongerThanPeriod(t *testing.T) {
 }
 
 func TestStartPeriodic_EndsOnStop(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		n := 0
 		stop := StartPeriodic(t.Context(), time.Second, func() { n++ })
 		time.Sleep(2500 * time.Millisecond)
@@ -70,7 +71,7 @@ func TestStartPeriodic_EndsOnStop(t *testing.T) {
 }
 
 func TestWakeups_YieldsOnWakeAndTimer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		began, wake := time.Now(), make(chan struct{}, 1)

@@ -3,17 +3,17 @@ package dbtls_test
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/platform/dbtls"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestLoginBackoff_LimitsAttempts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		account, state := cluster.AccountState{Revision: "1"}, cluster.ServerUp
 		b := &dbtls.LoginBackoff{ServerFact: func() cluster.Fact {
 			return cluster.Fact{Server: cluster.ServerFact{State: state}, Accounts: map[string]cluster.AccountState{"u": account}}

@@ -5,7 +5,6 @@ import (
 	"runtime"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
@@ -52,7 +51,7 @@ func TestSkipMissing_FailsIfRequired(t *testing.T) {
 
 func TestWaitUntil_FailsOnlyAfterTimeout(t *testing.T) {
 	for calls, want := range map[int]string{3: "run", 4: "fail: timed out after 5s: no response"} {
-		synctest.Test(t, func(t *testing.T) {
+		RunInVirtualTime(t, func(t *testing.T) {
 			assertResult(t, want, func(t testing.TB) {
 				WaitUntil(t, 5*time.Second, 2*time.Second, func() bool { calls--; return calls == 0 }, func() string { return "no response" })
 			})

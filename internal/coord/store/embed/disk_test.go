@@ -2,12 +2,13 @@ package embed
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestDiskMonitor_IgnoresOneSlowWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		d := newDiskMonitor("store", time.Second, nil)
 		for i, write := range []struct {
 			took          time.Duration

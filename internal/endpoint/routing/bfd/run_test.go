@@ -7,8 +7,9 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // fakeLink connects two sessions in virtual time.
@@ -109,7 +110,7 @@ func (l *fakeLink) expectState(t *testing.T, want State) {
 }
 
 func TestSession_DetectsLinkFailureAndRecovers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		l := newFakeLink(t)
 		time.Sleep(2 * time.Second)
 		l.expectState(t, Up)
@@ -141,7 +142,7 @@ func TestSession_DetectsLinkFailureAndRecovers(t *testing.T) {
 }
 
 func TestSession_ReadsQueuedPacketsBeforeDeclaringTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		l := newFakeLink(t)
 		time.Sleep(2 * time.Second)
 		l.expectState(t, Up)
@@ -156,7 +157,7 @@ func TestSession_ReadsQueuedPacketsBeforeDeclaringTimeout(t *testing.T) {
 }
 
 func TestSession_NotifiesNeighbourOnShutdown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testsuite.RunInVirtualTime(t, func(t *testing.T) {
 		l := newFakeLink(t)
 		time.Sleep(2 * time.Second)
 		l.expectState(t, Up)
