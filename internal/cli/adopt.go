@@ -113,7 +113,7 @@ func (e *Env) adopt(ctx context.Context, c *api.Client, o adoptFlags) error {
 		return e.explainAdoptionError(ctx, err, exitFailed, "the takeover is incomplete, and there may be no automatic failover: run the command again to continue")
 	}
 	nodes.OnStep("wait until the cluster is stable")
-	st, timeoutErr, err := waitForStableStatus(ctx, c, o.timeout, api.DefaultMaxLag)
+	st, timeoutErr, err := waitForStableStatus(ctx, c.Status, o.timeout, api.DefaultMaxLag)
 	if err != nil {
 		return err
 	}

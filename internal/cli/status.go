@@ -58,7 +58,7 @@ failures. Such a cluster is stable once all nodes listen and pass their checks.`
 			if watch {
 				return e.watchStatus(ctx, c)
 			}
-			st, timeoutErr, err := waitForStableStatus(ctx, c, wait, maxLag)
+			st, timeoutErr, err := waitForStableStatus(ctx, c.Status, wait, maxLag)
 			if err != nil {
 				return err
 			}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"regexp"
 	"strings"
 	"testing"
@@ -8,6 +9,8 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/apitest"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func statusWithoutSites(s api.Snapshot) api.Status {
@@ -55,7 +58,7 @@ func TestStatus_HasNoProtocolTerms(t *testing.T) {
 }
 
 func TestVerdictTracker_WaitsUntilProblemsStopChanging(t *testing.T) {
-	var v verdictTracker
+	v := verdictTracker{settleTime: problemSettleTime}
 	for _, step := range []struct {
 		second   time.Duration
 		snapshot api.Snapshot
@@ -64,5 +67,32 @@ func TestVerdictTracker_WaitsUntilProblemsStopChanging(t *testing.T) {
 		if got := v.isFinal(api.NewStatus(step.snapshot).Health, apitest.WallTime().Add(step.second*time.Second)); got != step.want {
 			t.Errorf("second %d: final is %t", step.second, got)
 		}
+	}
+}
+
+func TestStatusWait_FailsOnlyWhileProblemsChange(t *testing.T) {
+	for name, tt := range map[string]struct {
+		timeout, changesFor, wantElapsed time.Duration
+		wantTimeout                      bool
+	}{
+		"unchanged":         {time.Minute, 0, 3 * time.Second, false},
+		"short wait":        {time.Second, 0, 0, false},
+		"changing at first": {time.Minute, 10 * time.Second, 13 * time.Second, false},
+		"always changing":   {time.Minute, time.Hour, time.Minute, true},
+	} {
+		testsuite.RunInVirtualTime(t, func(t *testing.T) {
+			began := time.Now()
+			_, timeoutErr, err := waitForStableStatus(t.Context(), func(context.Context) (api.Status, error) {
+				s := apitest.HealthyCluster()
+				s.Record.Paused = apitest.PausedWithPrimaryDown().Record.Paused
+				if min(time.Since(began), tt.changesFor)/time.Second%2 == 1 {
+					s.Record.Maintenance = []cluster.Maintenance{{Node: "db3"}}
+				}
+				return api.NewStatus(s), nil
+			}, tt.timeout, api.DefaultMaxLag)
+			if elapsed := time.Since(began).Truncate(time.Second); err != nil || (timeoutErr != nil) != tt.wantTimeout || elapsed != tt.wantElapsed {
+				t.Errorf("%s: returned %v and %v after %s", name, timeoutErr, err, elapsed)
+			}
+		})
 	}
 }

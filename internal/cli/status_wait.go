@@ -16,8 +16,9 @@ const problemSettleTime = 3 * time.Second
 
 // verdictTracker finds out when the health of a cluster has stopped changing.
 type verdictTracker struct {
-	problems []cluster.Reason
-	since    time.Time
+	settleTime time.Duration
+	problems   []cluster.Reason
+	since      time.Time
 }
 
 func (v *verdictTracker) isFinal(h api.Health, now time.Time) bool {
@@ -28,27 +29,29 @@ func (v *verdictTracker) isFinal(h api.Health, now time.Time) bool {
 	if v.since.IsZero() || !slices.Equal(problems, v.problems) {
 		v.problems, v.since = problems, now
 	}
-	return h.State == api.Healthy || now.Sub(v.since) >= problemSettleTime
+	return h.State == api.Healthy || now.Sub(v.since) >= v.settleTime
 }
 
 // waitForStableStatus returns the status as soon as the cluster is stable and its health is final. After the timeout it
 // returns the current status and a timeout error.
-func waitForStableStatus(ctx context.Context, c *api.Client, timeout, maxLag time.Duration) (st api.Status, timeoutErr, err error) {
+func waitForStableStatus(ctx context.Context, read func(context.Context) (api.Status, error), timeout, maxLag time.Duration) (st api.Status, timeoutErr, err error) {
 	const retryInterval = 200 * time.Millisecond
-	var verdict verdictTracker
+	verdict := verdictTracker{settleTime: min(problemSettleTime, (timeout / 2).Truncate(time.Second))} // a short wait must be able to succeed
 	for begun := time.Now(); ; {
-		st, err = c.Status(ctx)
-		switch why := st.WhyUnsettled(maxLag); {
+		st, err = read(ctx)
+		why := st.WhyUnsettled(maxLag)
+		switch {
 		case timeout == 0:
 			return st, nil, err
-		case err == nil && len(why) == 0:
-			if verdict.isFinal(api.AssessHealth(st), time.Now()) || time.Since(begun) > timeout {
-				return st, nil, nil
-			}
-		case time.Since(begun) > timeout:
-			return st, exitErrorf(exitTimeout, "the cluster is not stable after %s: %s", timeout, StripControlChars(strings.Join(why, "; "))), err
+		case err != nil || len(why) > 0:
+			verdict.since = time.Time{}
+		case verdict.isFinal(api.AssessHealth(st), time.Now()):
+			return st, nil, nil
 		default:
-			verdict = verdictTracker{}
+			why = []string{"its problems are still changing"}
+		}
+		if time.Since(begun) > timeout {
+			return st, exitErrorf(exitTimeout, "the cluster is not stable after %s: %s", timeout, StripControlChars(strings.Join(why, "; "))), err
 		}
 		select {
 		case <-ctx.Done():
