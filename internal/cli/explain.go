@@ -94,7 +94,7 @@ func (e *Env) printWhyNoFailover(b *strings.Builder, x api.Explanation) {
 	printLabeledItem(b, "evidence", x.Evidence...)
 	for _, w := range x.Waiting {
 		if w.Detail != x.Verdict.Detail {
-			printLabeledItem(b, "waits for", waitConditionText(w))
+			printLabeledItem(b, "waits for", formatWaitCondition(w, timeline.FormatReason))
 		}
 	}
 
@@ -146,7 +146,7 @@ func (e *Env) printSwitchoverForecast(b *strings.Builder, x api.Explanation) {
 	printRejectedCandidates(b, p.Rejected, " (possible with --to)")
 	var waits []string
 	for _, w := range p.Waits {
-		waits = append(waits, waitConditionText(w))
+		waits = append(waits, formatWaitCondition(w, timeline.FormatReason))
 	}
 	printLabeledItem(b, "waits for", waits...)
 	if x.SwitchoverEstimate != nil {

@@ -311,8 +311,10 @@ func kernelModeText(nodes []api.NodeStatus) string {
 	return StripControlChars(strings.Join(modes, "; "))
 }
 
-func waitConditionText(w api.WaitCondition) string {
-	text := statusReasonText(w.For, w.Detail)
+func waitConditionText(w api.WaitCondition) string { return formatWaitCondition(w, statusReasonText) }
+
+func formatWaitCondition(w api.WaitCondition, formatReason func(cluster.Reason, string) string) string {
+	text := formatReason(w.For, w.Detail)
 	if w.Node != "" {
 		return string(w.Node) + ", " + text
 	}
