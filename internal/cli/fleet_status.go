@@ -121,12 +121,12 @@ func (e *Env) printFleetStatus(b *strings.Builder, r fleet.StatusReport, maxLine
 // fleetProblemLines lists a cluster's worst root causes, optionally with their critical effects and next steps.
 func (e *Env) fleetProblemLines(s fleet.ClusterSummary, withDetails bool) (lines []string) {
 	h := api.Health{Problems: s.Problems}
+	critical := api.Health{Problems: slices.DeleteFunc(slices.Clone(s.Problems), func(p api.Problem) bool { return p.Severity != reasons.Critical })}
 	roots := h.RootCauses()
 	for _, p := range roots[:min(len(roots), maxProblemsPerCluster)] {
 		lines = append(lines, e.colorize(severityColors[p.Severity], fmt.Sprintf("  %s: %s", s.Name, problemText(withoutProtocolCode(p), s.AgentTime))))
-		effects := slices.DeleteFunc(h.ConsequencesOf(p), func(effect api.Problem) bool { return effect.Severity != reasons.Critical })
 		if withDetails {
-			lines = append(lines, e.effectAndStepLines(effects, p.Next)...)
+			lines = append(lines, e.effectAndStepLines(critical.DistinctEffectsOf(p), p.Next)...)
 		}
 	}
 	if more := len(roots) - maxProblemsPerCluster; more > 0 {
