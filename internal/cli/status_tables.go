@@ -50,10 +50,10 @@ func printNodes(b *strings.Builder, st api.Status, columns []nodeColumn) {
 		}})
 	}
 
-	rows := make([][]string, 1+len(st.Nodes))
+	nodes, rows := nodesBySite(st), make([][]string, 1+len(st.Nodes))
 	for _, c := range columns {
 		rows[0] = append(rows[0], c.title)
-		for i, r := range nodesBySite(st) {
+		for i, r := range nodes {
 			rows[i+1] = append(rows[i+1], DashIfEmpty(c.text(r)))
 		}
 	}
