@@ -139,7 +139,7 @@ func (c startupCase) loseOptions() {
 		defer c.edit(filepath.Join(c.l.HostDir(n), "my.cnf"), `(?m)^(skip_(replica|slave)_start|(super_)?read_only).*`, "")()
 	}
 	c.crashAgents(c.primary, c.replica)
-	c.expect("w1", "clients can write", `db1: server-misconfigured: .*read_only = ON`, `db2: server-misconfigured: .*_start = ON`)
+	c.expect("w1", "clients can write", `db1, db2: server-misconfigured: .*read_only = ON.*_start = ON`)
 	_, err := runOnKernel(c.t, c.l, nil, "config", "check")
 	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 2 {
 		c.t.Errorf("config check returned %v, want exit code 2", err)
