@@ -10,6 +10,7 @@ func (st Status) rehearsalSteps(reason cluster.Reason) (steps []NextStep) {
 		for _, f := range n.LoginFailures {
 			switch {
 			case f.Reason() != reason, f.Detail == Withheld, n.RuntimeRole == RoleUnreachable:
+			case f.RepairNeedsPrimary && f.RepairOn != st.Primary: // on a former primary, it would be an errant transaction
 			case f.SQL != "":
 				steps = append(steps, newStep(StepRepair, "%s", f.SQL).onServer(f.RepairOn))
 			case f.Command != "":

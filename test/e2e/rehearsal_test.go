@@ -200,6 +200,7 @@ func TestRehearsal_AnnouncesLoadedCertificate(t *testing.T) {
 
 	r.changeAccounts("baton_repl", "ALTER USER %s ACCOUNT LOCK")
 	r.expectRefusal("locked")
+	waitForBatonOutput(t, r.Lab, "w1", []string{"status", "-o", "json"}, `"repair_needs_primary": true`)
 	mustRunBaton(t, r.Lab, "db1", "switchover", "--force", "--wait=false")
 	waitForBatonOutput(t, r.Lab, "w1", []string{"status"}, "clients can write to db2", "db2 could not replicate from db1")
 	r.runRepair(cluster.RehearsalFailed)

@@ -63,15 +63,19 @@ func addAccountRepair(f *cluster.LoginFailure, primary cluster.Fact, refused *db
 	switch cause := dbtls.LoginRefusalOf(refused); {
 	case cause == flavor.UserBlocked:
 		f.SQL, f.RepairOn, f.Remedy = "FLUSH LOCAL PRIVILEGES;", f.Server, ""
+		return
 	case names == "" && account.Revision != "":
 		f.Remedy = fmt.Sprintf("the account does not exist: run `baton setup` on %s", f.Server)
 	case names == "":
 	case refused.MissingPrivileges != "":
-		f.SQL, f.RepairOn, f.Remedy = fmt.Sprintf("GRANT %s ON *.* TO %s;", refused.MissingPrivileges, names), primary.Node, ""
+		f.SQL = fmt.Sprintf("GRANT %s ON *.* TO %s;", refused.MissingPrivileges, names)
 	case cause == flavor.AccountLocked:
-		f.SQL, f.RepairOn, f.Remedy = "ALTER USER IF EXISTS "+names+" ACCOUNT UNLOCK;", primary.Node, ""
+		f.SQL = "ALTER USER IF EXISTS " + names + " ACCOUNT UNLOCK;"
 	case onPrimary.PasswordFile != "" && (cause == flavor.AccessDenied || cause == flavor.PasswordExpired):
-		f.Command, f.RepairOn, f.Remedy = setPasswordCommand(primary.Server.Flavor, onPrimary.Socket, onPrimary.PasswordFile, account.Names), primary.Node, ""
+		f.Command = setPasswordCommand(primary.Server.Flavor, onPrimary.Socket, onPrimary.PasswordFile, account.Names)
+	}
+	if f.SQL != "" || f.Command != "" {
+		f.RepairOn, f.RepairNeedsPrimary, f.Remedy = primary.Node, true, ""
 	}
 }
 

@@ -136,7 +136,7 @@ func (r *loginRehearsal) rehearse(ctx context.Context, isRequested bool) (failur
 	}
 	if grant := r.accounts.missingGrant(); grant != "" && len(servers) > 0 {
 		failures = append(failures, cluster.LoginFailure{Server: r.opts.Config.Node, Impact: cluster.LoginUnproven, SQL: grant + ";", RepairOn: record.Primary,
-			Detail: "the expiry of Baton's passwords is not checked, because the agent may not read the accounts"})
+			RepairNeedsPrimary: true, Detail: "the expiry of Baton's passwords is not checked, because the agent may not read the accounts"})
 	}
 	if published := failures; !slices.Equal(published, r.failures) {
 		r.failures = published

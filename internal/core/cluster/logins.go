@@ -20,6 +20,8 @@ type LoginFailure struct {
 	SQL      string   `json:"sql,omitempty"`
 	Command  string   `json:"command,omitempty"`
 	RepairOn NodeName `json:"repair_on,omitempty"`
+	// RepairNeedsPrimary is true if the repair is replicated. It is valid only while RepairOn is the primary.
+	RepairNeedsPrimary bool `json:"repair_needs_primary,omitempty"`
 	// Remedy describes the manual work if there is no command.
 	Remedy string `json:"remedy,omitempty"`
 }
