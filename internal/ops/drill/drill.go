@@ -137,11 +137,12 @@ func (d *drill) run(ctx context.Context, expected string) (*Report, error) {
 		At: time.Now().UTC().Format(time.RFC3339), Expected: expected, From: d.initialStatus.Primary, OnFailedHost: d.fault.KeepsAddress}
 	faultAt := time.Now()
 	d.Progress(d.report.What)
+	hasRecovered := false
 	err := d.fault.inject(ctx, d)
 	switch {
 	case err == nil:
 		d.Progress("the fault has ended; waiting for the cluster to recover")
-		err = d.waitForRecovery(ctx, faultAt)
+		hasRecovered, err = d.waitForRecovery(ctx, faultAt)
 	case errors.Is(err, context.Canceled) && d.fault.action != "":
 		d.Progress("the drill was interrupted, and the fault has been reverted")
 	}
@@ -151,13 +152,13 @@ func (d *drill) run(ctx context.Context, expected string) (*Report, error) {
 	for _, p := range d.probes {
 		p.workers.Wait()
 	}
-	d.completeReport(faultAt)
+	d.completeReport(faultAt, hasRecovered)
 	return d.report, err
 }
 
 // waitForRecovery waits until the cluster and all probes are healthy again. If they do not recover
 // in time, it records that in the report and returns no error.
-func (d *drill) waitForRecovery(ctx context.Context, faultAt time.Time) error {
+func (d *drill) waitForRecovery(ctx context.Context, faultAt time.Time) (hasRecovered bool, err error) {
 	limit := time.Now().Add(recoveryTimeout)
 	var healthySince time.Time // when the cluster and all probes became healthy
 	for {
@@ -178,16 +179,16 @@ func (d *drill) waitForRecovery(ctx context.Context, faultAt time.Time) error {
 		switch now := time.Now(); {
 		case problem != "" && now.After(limit):
 			d.report.Problems = append(d.report.Problems, problem)
-			return nil
+			return false, nil
 		case problem != "":
 			healthySince = time.Time{}
 		case healthySince.IsZero():
 			healthySince = now
 		case d.sampler.allReconnected(faultAt) || now.Sub(healthySince) > clientReconnectTimeout:
-			return nil
+			return true, nil
 		}
 		if err := sleep(ctx, pollInterval); err != nil {
-			return err
+			return false, err
 		}
 	}
 }
@@ -199,11 +200,11 @@ func describeUnhealthyNodes(st api.Status) string {
 
 // completeReport adds the observations to the report. It also runs if the operator has interrupted
 // the drill.
-func (d *drill) completeReport(faultAt time.Time) {
+func (d *drill) completeReport(faultAt time.Time, hasRecovered bool) {
 	r := d.report
 	r.Took = timeline.Millis(time.Since(faultAt))
 	for _, p := range d.probes {
-		r.Watched = append(r.Watched, p.result(faultAt))
+		r.Watched = append(r.Watched, p.result(faultAt, hasRecovered))
 	}
 	r.Clients, r.ClientsWhy = d.sampler.clientReconnects(faultAt)
 	r.Writes = d.checkForLostWrites()

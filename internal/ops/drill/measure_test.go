@@ -37,3 +37,14 @@ func TestMeasureOutages_FindsStartAndEndOfEachOutage(t *testing.T) {
 		}
 	}
 }
+
+func TestProbeResult_CancelledCheckIsNoOutageAfterRecovery(t *testing.T) {
+	began := time.Now().Add(-2 * time.Second)
+	p := probe{startedAt: began, successes: []time.Time{began.Add(50 * time.Millisecond), began.Add(time.Second)}}
+	for hasRecovered, wantOutages := range map[bool]int{true: 1, false: 2} {
+		r := Report{Watched: []ProbeResult{p.result(began.Add(100*time.Millisecond), hasRecovered)}}
+		if got := r.Watched[0].Outages; r.Failed() == hasRecovered || len(got) != wantOutages {
+			t.Errorf("recovered %t: failed is %t, with the outages %+v", hasRecovered, r.Failed(), got)
+		}
+	}
+}

@@ -112,11 +112,16 @@ func (p *probe) isStable(period time.Duration) bool {
 }
 
 // result returns the outages and errors that the probe has observed, relative to the time of the
-// fault.
-func (p *probe) result(faultAt time.Time) ProbeResult {
+// fault. After a recovery, the measurement ends at the last success: a check that the drill itself has
+// cancelled is no outage.
+func (p *probe) result(faultAt time.Time, hasRecovered bool) ProbeResult {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	w := measureOutages(p.successes, p.startedAt, faultAt, time.Now())
+	end := time.Now()
+	if hasRecovered {
+		end = p.successes[len(p.successes)-1]
+	}
+	w := measureOutages(p.successes, p.startedAt, faultAt, end)
 	w.Target, w.Name = p.target, p.name
 	counts := map[string]int{}
 	for _, f := range p.failedChecks {
