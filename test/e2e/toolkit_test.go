@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/baton-db/baton/internal/api"
@@ -87,6 +88,16 @@ func interruptSchemaChange(t *testing.T, l *lab.Lab, movePrimary func(old string
 		return nil
 	}))
 	movePrimary(old)
+	noError(t, lab.WaitUntil(testContext(t), "the schema change fails, or waits for the promoted replica", func(context.Context) error {
+		switch out := change.output(); {
+		case strings.Contains(out, "was not altered"):
+			return nil
+		case strings.Contains(out, "is stopped.  Waiting"): // the primary has changed during its check of the lag
+			return change.cmd.Process.Signal(syscall.SIGTERM)
+		default:
+			return fmt.Errorf("pt-online-schema-change printed %q", out)
+		}
+	}))
 	if code, out := change.wait(); code == 0 || !strings.Contains(out, "was not altered") {
 		t.Fatalf("the interrupted schema change exited with code %d:\n%s", code, out)
 	}
