@@ -143,6 +143,23 @@ var repairCases = []statusCase{
 // readingTime is how long advice must stay on the screen before the operator acts on it.
 const readingTime = 2 * time.Second
 
+var sqlPlacePattern = regexp.MustCompile(`# SQL on \w+`)
+
+// joinStatements joins consecutive statements for one server, so that they run in one session, as an operator's do.
+// A full server reserves one connection for administrators, and frees it only some time after the logout.
+func joinStatements(steps []operator.Step) (joined []operator.Step) {
+	var lastPlace string
+	for _, step := range steps {
+		place := sqlPlacePattern.FindString(step.Line)
+		if place != "" && place == lastPlace {
+			step.Line = joined[len(joined)-1].Command() + " " + step.Line
+			joined = joined[:len(joined)-1]
+		}
+		joined, lastPlace = append(joined, step), place
+	}
+	return joined
+}
+
 // runPrintedRepair pastes the repairs that one status prints for the row's reason. They must end the
 // problem without the repairs of other problems or of a later status.
 func (c *incident) runPrintedRepair(row statusCase) {
@@ -166,11 +183,11 @@ func (c *incident) runPrintedRepair(row statusCase) {
 		return nil
 	})
 	c.beforeRepair()
-	for _, step := range steps {
+	steps = slices.DeleteFunc(steps, func(step operator.Step) bool {
 		isServerCheck := step.Kind == "check" && (strings.Contains(step.Line, "# SQL") || strings.HasPrefix(step.Line, "tail "))
-		if !step.IsRepair() && !isServerCheck {
-			continue
-		}
+		return !step.IsRepair() && !isServerCheck
+	})
+	for _, step := range joinStatements(steps) {
 		c.t.Log("running: " + step.Line)
 		run := func(ctx context.Context) error { return operator.Run(ctx, c.lab, c.asked, step) }
 		if strings.Contains(step.Line, "repeat it") {
