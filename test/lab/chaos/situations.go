@@ -100,7 +100,7 @@ func (t *trial) runStatement(ctx context.Context, statement string) {
 	t.events.Info("statement ended", "statement", statement, "error", err)
 }
 
-const slowStatements = "FROM information_schema.processlist WHERE info LIKE '%SLEEP(%' AND id <> CONNECTION_ID()"
+const slowStatements = "FROM information_schema.processlist WHERE (info LIKE '%SLEEP(%' OR info LIKE 'SELECT SUM(%FROM numbers') AND id <> CONNECTION_ID()"
 
 // awaitSlowStatements waits until the number of slow statements on a node meets an SQL condition.
 func (t *trial) awaitSlowStatements(ctx context.Context, node, condition string) error {
@@ -188,14 +188,17 @@ func (t *trial) startReports(ctx context.Context, node string) error {
 		return err
 	}
 	t.atEnd(func() error { return t.killSlowStatements(ctx) })
+	// MariaDB's sessions in SLEEP() share a mutex, and the server often stalls for 2 s when several are killed.
+	wait := "MASTER_GTID_WAIT(CONCAT('99-99-', id + 1), 0.2)"
 	if t.lab.Flavor == flavor.MySQL {
+		wait = "SLEEP(0.2 + 0 * id)"
 		if err := setUntilEnd("innodb_thread_concurrency", concurrency); err != nil {
 			return err
 		}
 	}
 	t.runInBackground(ctx, reports, func(ctx context.Context) {
 		for ; ctx.Err() == nil; pause(ctx, 2*time.Second) {
-			t.runStatement(ctx, "SELECT SUM(SLEEP(0.2 + 0 * id)) FROM numbers")
+			t.runStatement(ctx, "SELECT SUM("+wait+") FROM numbers")
 		}
 	})
 	return t.awaitSlowStatements(ctx, node, fmt.Sprint(">= ", reports))
@@ -227,8 +230,28 @@ func (t *trial) fillDisk(ctx context.Context, node string) error {
 
 // buildBacklog leaves the replica with far more work than any event takes, as after a batch job.
 func (t *trial) buildBacklog(ctx context.Context, node string) error {
+	if err := t.awaitGTIDReplication(ctx, node); err != nil {
+		return err
+	}
 	t.atEnd(func() error { return t.lab.EndBacklog(ctx) })
 	return t.lab.BuildBacklog(ctx, t.primary, time.Minute, node)
+}
+
+// awaitGTIDReplication waits until a MariaDB replica has finished resending an acknowledgement of the previous
+// trial. A backlog at that time makes it leave the ack set, and the expectations assume that it is a member.
+func (t *trial) awaitGTIDReplication(ctx context.Context, node string) error {
+	if t.lab.Flavor != flavor.MariaDB {
+		return nil
+	}
+	db := t.lab.Servers.OpenWithTimeout(node, queryTimeout)
+	defer db.Close()
+	return waitFor(ctx, node+" replicates with GTIDs", func(ctx context.Context) error {
+		channels, err := queryRows(ctx, db, t.lab.Replication.StatusStatement())
+		if err == nil && !slices.ContainsFunc(channels, func(row []string) bool { return slices.Contains(row, "Slave_Pos") }) {
+			return errors.New("no channel has Using_Gtid = Slave_Pos")
+		}
+		return err
+	})
 }
 
 func (t *trial) pauseAutomation(ctx context.Context, _ string) error {
