@@ -37,6 +37,24 @@ func TestUnmanagedSemiSyncReplica_ReconnectingNodeIsNotCounted(t *testing.T) {
 	}
 }
 
+// TestUnmanagedSemiSyncReplica_NodeWithoutAgentHasRemedy elects the primary again while the replica's
+// agent is stopped. The replica's server then acknowledges outside the ack set.
+func TestUnmanagedSemiSyncReplica_NodeWithoutAgentHasRemedy(t *testing.T) {
+	t.Parallel()
+	l := startLab(t, lab.Options{Flavor: flavor.MariaDB, Defaults: true, Witness: true})
+	ctx, primary := testContext(t), currentPrimary(t, l)
+	replica := replicaNames(l, primary)[0]
+	noError(t, l.Agents.Stop(ctx, "w1"))
+	noError(t, l.Agents.Stop(ctx, replica))
+	waitForQueryResult(t, l, primary, "SELECT @@read_only", "1")
+	noError(t, l.Agents.Start(ctx, "w1"))
+	requireCondition(t, l, primary, cluster.SemiSyncUnexpectedReplica, "If the agent of a node is stopped, start it")
+
+	noError(t, l.Agents.Start(ctx, replica))
+	requireNoCondition(t, l, primary, cluster.SemiSyncUnexpectedReplica)
+	waitSteady(t, l)
+}
+
 // TestErrantTransactions_AreFoundAfterPrimaryWasRepaired lets a diverged MariaDB server return to a
 // primary whose binary log Baton has reset: first before the divergence, and then after it.
 func TestErrantTransactions_AreFoundAfterPrimaryWasRepaired(t *testing.T) {

@@ -28,7 +28,8 @@ func (n *Node) updateUnexpectedAckReplicaConditions(srv cluster.ServerFact, serv
 		critical = n.describeUnmanagedReplicas(srv, fmt.Sprintf("a failover can lose acknowledged writes each time that it reconnects. "+
 			"This condition ends when it has stayed away for %.0f minutes", reconcile.RecurrenceWindow.Minutes()))
 	case srv.SemiSyncSource.Clients-n.UnmanagedReplicas.CountInLastStatus() > n.expectedAckReplicaCount():
-		critical = fmt.Sprintf("%d replicas acknowledge, but the cluster record lists %d", srv.SemiSyncSource.Clients, n.expectedAckReplicaCount())
+		critical = fmt.Sprintf("%d replicas acknowledge, but the cluster record lists %d. If the agent of a node is stopped, start it: "+
+			"only that agent disables its server's acknowledgements", srv.SemiSyncSource.Clients, n.expectedAckReplicaCount())
 	}
 	n.Conditions.Set(cluster.SemiSyncUnexpectedReplica, critical)
 	n.Conditions.Set(cluster.SemiSyncCompensated, compensated)
