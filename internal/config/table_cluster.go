@@ -132,7 +132,7 @@ func automationAndGeneralKeys() []Key {
 		newKey("automation.cool_down", Duration).withProfileDefaults("1m", "1m", "5m").withRange("0s", "24h").sameOnAllNodes().asReloadable().
 			withDoc("For this long after an automatic failover, Baton does not replace a degraded primary that still serves clients. A primary on which no client can write is replaced after 10 s. A primary that has stopped serving is replaced immediately."),
 		newKey("automation.max_per_hour", Integer).withDefault("3").withRange("0", "1000").withUnitName("failovers").sameOnAllNodes().asReloadable().
-			withDoc("After this many automatic failovers within an hour, Baton does not replace a degraded primary that still serves clients. If clients cannot write, each further failover is delayed by 1 s to 30 s. 0 means no limit."),
+			withDoc("After this many automatic failovers within an hour, Baton does not replace a degraded primary that still serves clients. If clients cannot write, each further failover waits until the previous one is 1 s to 30 s old. 0 means no limit."),
 		newKey("automation.unreachable_after", Duration).withDefault("0s").withRange("0s", "24h").sameOnAllNodes().asAddedInLaterRelease().asReloadable().withExample(UnreachableAfterOfNewClusters).
 			withDoc("Switch over if clients cannot open new connections to the primary for this long, and a majority of the nodes can to a replica. Overload causes no switchover, and automation.cool_down and automation.max_per_hour apply. 0: only report it. `baton init` sets " + UnreachableAfterOfNewClusters + "."),
 		newKey("automation.manual_failover", Boolean).withDefault("false").sameOnAllNodes().asAddedInLaterRelease().asReloadable().
