@@ -88,10 +88,10 @@ func (r *configReloader) watchNodes(ctx context.Context) {
 	for ctx.Err() == nil {
 		watching, stop := context.WithCancel(ctx)
 		done := make(chan struct{})
-		go func() {
+		go func(current []*nodewatch.Watcher) { // a reload can replace all before this goroutine starts
 			defer close(done)
-			nodewatch.Run(watching, all)
-		}()
+			nodewatch.Run(watching, current)
+		}(all)
 		select {
 		case <-ctx.Done():
 		case all = <-r.watcherUpdates:
