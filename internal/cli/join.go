@@ -80,6 +80,9 @@ func (e *Env) joinCluster(ctx context.Context, o JoinOptions, p waitFlags) error
 				return
 			}
 			fmt.Fprintf(b, "The agent of %s is running. `baton status` shows when the node is ready.\n", result.Node)
+			if o.ReplaceData {
+				b.WriteString("The server's data was not replaced. To replace it, repeat the command without --wait=false.\n")
+			}
 		})
 	}
 
@@ -177,7 +180,9 @@ func (e *Env) joinWaitReason(ctx context.Context, c *api.Client, n cluster.NodeN
 		showReclone(progressOfRejoin(st))
 		return "the server is receiving the cluster's data: " + DashIfEmpty(st.Rejoin.Progress), nil
 	case *replace && row.RuntimeRole != api.RoleUnreachable && row.Server == cluster.ServerUp:
-		op := api.OperationRequest{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinReclone, Why: "baton join --replace-data"}
+		// A server whose data can replicate may already be the only replica that acknowledges. Its reclone then
+		// needs Force, and leaves the primary alone as it was before the join.
+		op := api.OperationRequest{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinReclone, Force: true, Why: "baton join --replace-data"}
 		if plan, err := c.PlanRejoin(ctx, op); err != nil {
 			return appendRefusal("the server's data cannot be replaced yet", err), nil
 		} else if plan.Refused != "" {

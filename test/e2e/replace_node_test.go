@@ -241,7 +241,16 @@ func (r *replacementLab) rebuild(t *testing.T) {
 	noError(t, r.Network.RunIP(ctx, "db2", "addr del "+hostIP(r.Lab, "db2")+"/24 dev eth0", "addr add "+movedAddress+"/24 dev eth0"))
 	join := r.invite(t, "db1", "db9="+movedAddress+" --replace db9")
 	r.mustFail(t, "db2", join, "it has its own data")
-	r.mustRun(t, "db2", join+" --replace-data")
+	if r.Flavor == flavor.MariaDB { // the initial data can replicate, so the node acknowledges before its reclone
+		if printed := r.mustRun(t, "db2", join+" --replace-data --wait=false"); !strings.Contains(printed, "data was not replaced") {
+			t.Error("the output does not say that the reclone is missing")
+		}
+		r.waitForNodes(t, "db1", "db1", "db9", "w1")
+	}
+	printed := r.mustRun(t, "db2", join+" --replace-data --timeout 3m")
+	if !strings.Contains(printed, "reclone of the server was requested") && !strings.Contains(printed, "receiving the cluster's data") {
+		t.Error("the server's data was not replaced")
+	}
 	r.waitForNodes(t, "db1", "db1", "db9", "w1")
 }
 
