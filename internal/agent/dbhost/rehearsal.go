@@ -159,6 +159,9 @@ func (r *loginRehearsal) rehearse(ctx context.Context, isRequested bool) (failur
 func (r *loginRehearsal) tryLogins(ctx context.Context, servers []cluster.NodeName, primary cluster.NodeName) (all []*rehearsedLogin) {
 	ctx, cancel := context.WithTimeout(ctx, RehearsalTimeout)
 	defer cancel()
+	// A dial can time out just before ctx does. Another attempt would replace its error with one that names no cause.
+	deadline, _ := ctx.Deadline()
+	hasTimeLeft := func() bool { return ctx.Err() == nil && time.Now().Before(deadline) }
 	var running sync.WaitGroup
 	own := r.opts.Config.ServerConfigOf(r.opts.Config.Node)
 	for _, n := range servers {
@@ -166,7 +169,7 @@ func (r *loginRehearsal) tryLogins(ctx context.Context, servers []cluster.NodeNa
 			l := &rehearsedLogin{loginID: loginID{n, user}, impact: impact}
 			all = append(all, l)
 			running.Go(func() {
-				if try(l); l.err != nil && sqlbase.ErrorCode(l.err) == 0 && ctx.Err() == nil { // one broken connection proves nothing
+				if try(l); l.err != nil && sqlbase.ErrorCode(l.err) == 0 && hasTimeLeft() { // one broken connection proves nothing
 					try(l)
 				}
 			})
