@@ -30,7 +30,10 @@ func TestBufferPoolWarmUp_ReducesDiskReadsAfterSwitchover(t *testing.T) {
 func testPreheatReducesDiskReads(t *testing.T, flavorName string) {
 	// The automatic comparison after a reclone would load the table into the buffer pools.
 	settings := map[string]any{"verify": map[string]any{"exclude": []string{"app.big", "setting:sync_binlog", "setting:innodb_flush_log_at_trx_commit"}}}
-	l, ctx := startLab(t, lab.Options{Flavor: flavorName, ExtraConfig: settings}), testContext(t)
+	// By default, MariaDB keeps 1,536 pages free. That is three quarters of a lab server's buffer pool,
+	// so the primary would evict the rows that clients read.
+	fewFreePages := []string{"innodb_lru_scan_depth=128"}
+	l, ctx := startLab(t, lab.Options{Flavor: flavorName, ExtraConfig: settings, Settings: fewFreePages}), testContext(t)
 	primary := currentPrimary(t, l)
 	rest := replicaNames(l, primary)
 	if err := fillBigTable(ctx, l, primary); err != nil {
