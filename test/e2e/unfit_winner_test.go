@@ -33,6 +33,36 @@ func TestFailover_ClearsTransactionReadOnlyOnMySQL(t *testing.T) {
 
 func TestUnreachableWinner_SwitchesBackOnMySQL(t *testing.T) {
 	t.Parallel()
+	l := startLabWithUnfitReplica(t)
+	clients := startClients(t, l, load.Options{})
+	defer clients.Stop()
+
+	mustInjectFault(t, l, "crash", "db1")
+	waitUntilPrimary(t, l, "db2")
+	waitUntilPrimary(t, l, "db1")
+	requireClientsCanWrite(t, clients)
+}
+
+// In the partition, db1 logs commits that no replica acknowledges. It needs a rewind before it can
+// take over again.
+func TestUnreachableWinner_SwitchesBackAfterRewindOnMySQL(t *testing.T) {
+	t.Parallel()
+	l := startLabWithUnfitReplica(t)
+	clients := startClients(t, l, load.Options{})
+	defer clients.Stop()
+	requireClientsCanWrite(t, clients)
+
+	mustInjectFault(t, l, "partition-nodes", "db1")
+	waitForBatonOutput(t, l, "w1", []string{"status"}, "no automatic switchover")
+	_, err := l.Faults.Heal(testContext(t))
+	noError(t, err)
+	waitForBatonOutput(t, l, "db1", []string{"lost"}, "in 1 table")
+	waitUntilPrimary(t, l, "db1")
+	requireClientsCanWrite(t, clients)
+}
+
+// startLabWithUnfitReplica starts a MySQL pair whose replica db2 does not listen on the VIPs.
+func startLabWithUnfitReplica(t *testing.T) *lab.Lab {
 	l := startLab(t, lab.Options{Flavor: flavor.MySQL, Witness: true, Defaults: true})
 	file := filepath.Join(l.HostDir("db2"), "my.cnf")
 	text, err := os.ReadFile(file)
@@ -43,11 +73,5 @@ func TestUnreachableWinner_SwitchesBackOnMySQL(t *testing.T) {
 	waitForConditionDetail(t, l, "db2", cluster.UnfitAsPrimary, "listens only on")
 	waitForBatonOutput(t, l, "w1", []string{"status"}, "acknowledged by 1 of db2")
 	waitForBatonOutput(t, l, "w1", []string{"status"}, "through the VIP")
-	clients := startClients(t, l, load.Options{})
-	defer clients.Stop()
-
-	mustInjectFault(t, l, "crash", "db1")
-	waitUntilPrimary(t, l, "db2")
-	waitUntilPrimary(t, l, "db1")
-	requireClientsCanWrite(t, clients)
+	return l
 }

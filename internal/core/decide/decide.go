@@ -78,7 +78,7 @@ func decideInSteadyPhase(w World, now cluster.Instant) Outcome {
 	if out := finishRejoin(w, now); out.Next != nil {
 		return out
 	}
-	if held.Why == cluster.NoReason {
+	if held.Why == cluster.NoReason || w.isPrimaryUsableByReplicas(now) {
 		if out := startAutomaticRejoin(w, now); out.Next != nil {
 			return out
 		}

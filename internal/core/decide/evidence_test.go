@@ -61,6 +61,36 @@ func TestAutomaticRejoin_SkippedIfDataMayBeNeeded(t *testing.T) {
 	}
 }
 
+func TestAutomaticRejoin_WaitsOnlyIfReplicasCannotUsePrimary(t *testing.T) {
+	login := func(s cluster.HealthState, by ...cluster.NodeName) worldOption {
+		return seenAs("db1", cluster.NodeView{Login: cluster.LoginResult{State: s}}, by...)
+	}
+	primary := func(edit func(*cluster.Fact)) worldOption { return editFact("db1", edit) }
+	clientsCannotConnect := primary(func(f *cluster.Fact) {
+		f.Conditions = append(f.Conditions, cluster.Condition{Reason: cluster.NoNewConnections, Detail: "the VIP refuses connections"})
+	})
+	manualFailover := func(w *World) { w.Settings.ManualFailover = true }
+	for name, tt := range map[string]struct {
+		with   []worldOption
+		begins bool
+	}{
+		"only clients cannot connect":      {nil, true},
+		"the diverged node cannot connect": {[]worldOption{login(cluster.HealthDown, "db3")}, false},
+		"the primary hangs":                {[]worldOption{primary(func(f *cluster.Fact) { f.Server.State = cluster.ServerHung })}, false},
+		"the primary is overloaded":        {[]worldOption{primary(func(f *cluster.Fact) { f.Server.BusyReason = "many running threads" })}, false},
+		"a failover is pending":            {[]worldOption{manualFailover, primary(func(f *cluster.Fact) { f.Server.WriteError = "disk full" })}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(append([]worldOption{errantOn("db3", "0-3-41..42", cluster.ErrantSummary{Unacknowledged: true}),
+				rejoinPolicyIs(cluster.RejoinRewind), login(cluster.HealthUp, "db2", "db3"), clientsCannotConnect}, tt.with...)...)
+			out := Next(w, testNow)
+			if begins := out.Next != nil && out.Next.Rejoin != nil; begins != tt.begins {
+				t.Errorf("a rejoin begins: %t, want %t (%s: %s)", begins, tt.begins, out.Why, out.Detail)
+			}
+		})
+	}
+}
+
 func TestPlanRejoin_ReclonesIfRewindWouldDeleteRowsThatPrimaryHas(t *testing.T) {
 	w := newWorld(errantOn("db3", "0-1-5..100", cluster.ErrantSummary{WrittenAsReplica: true}), rejoinPolicyIs(cluster.RejoinRewind))
 	if p := PlanRejoin(w, cluster.Request{Node: "db3", Method: cluster.RejoinRewind}, testNow); !strings.Contains(p.Refused, "--reclone") {

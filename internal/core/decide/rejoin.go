@@ -184,6 +184,20 @@ func (w World) whyRewindRefused(q cluster.Request, f cluster.Fact, now cluster.I
 	return w.whyGTIDsCannotBeReused(q.Node, remedy, now)
 }
 
+// isPrimaryUsableByReplicas reports whether the primary has not failed, and every other running data
+// node can connect to it. A problem that only clients or witnesses have must not delay an automatic
+// rejoin, because the rejoined node may be the only one that can take over.
+func (w World) isPrimaryUsableByReplicas(now cluster.Instant) bool {
+	p := w.Record.Primary
+	if w.fact(p).Server.State != cluster.ServerUp || detectPrimaryFailure(w, now).why != cluster.NoReason || w.isOverloaded(p, now) {
+		return false
+	}
+	connecting := w.nodesThatConnectTo(p, now)
+	return !slices.ContainsFunc(w.Settings.DataNodesExcept(p), func(n cluster.NodeName) bool {
+		return w.isAlive(n, now) && !slices.Contains(connecting, n)
+	})
+}
+
 // startAutomaticRejoin starts the rejoin of a diverged node according to the configured policy. If
 // a node's automatic rejoin has failed, the operator must decide what to do with the node.
 func startAutomaticRejoin(w World, now cluster.Instant) Outcome {
