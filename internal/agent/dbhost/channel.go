@@ -49,10 +49,15 @@ func passwordDigest(password string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// tlsRetryInterval is the delay before failed TLS options are tried again. The delay is long
-// because each attempt interrupts replication. It ends early if the configuration is reloaded or a
-// server's TLS support changes.
-const tlsRetryInterval = 10 * time.Minute
+// Delays before failed TLS options are tried again. A delay ends early if the configuration is
+// reloaded or a server's TLS support changes.
+const (
+	// firstTLSRetryDelay is short, because a server reports a connection that broke during the
+	// handshake with the same error number as options that it cannot use.
+	firstTLSRetryDelay = 10 * time.Second
+	// tlsRetryInterval is long, because each attempt interrupts replication.
+	tlsRetryInterval = 10 * time.Minute
+)
 
 // replicationChannelManager provides the connection settings that this server's replication channel
 // should have, and reports when its actual settings differ. Package channel decides on the TLS
@@ -89,8 +94,25 @@ type replicationChannelManager struct {
 }
 
 type tlsFailure struct {
-	at  cluster.Instant
-	why string
+	firstAt, at cluster.Instant
+	why         string
+}
+
+func (f tlsFailure) isRetryDue(now cluster.Instant) bool {
+	if f.at.Sub(f.firstAt) < firstTLSRetryDelay {
+		return now.Sub(f.at) >= firstTLSRetryDelay
+	}
+	return now.Sub(f.at) >= tlsRetryInterval
+}
+
+// recordTLSFailure records that a connection with these options has failed. The caller holds m.mu.
+func (m *replicationChannelManager) recordTLSFailure(options cluster.ChannelTLS, why string) {
+	now := m.clock.Now()
+	f := tlsFailure{firstAt: now, at: now, why: why}
+	if earlier, has := m.tlsFailures[options]; has {
+		f.firstAt = earlier.firstAt
+	}
+	m.tlsFailures[options] = f
 }
 
 func newReplicationChannelManager(o Options) (*replicationChannelManager, error) {
@@ -201,7 +223,7 @@ func (m *replicationChannelManager) desiredSource(n cluster.NodeName, facts map[
 		Account: db.Account{User: c.ServerConfigOf(c.Node).Replication.User, Password: m.activeConfig().Passwords.Replication.Reveal()},
 		TLS: channel.ChooseTLS(m.minimumTLS(facts).BaselineTLS, m.tlsPolicy(), channel.WeakestTLSSupport(supports), func(t cluster.ChannelTLS) bool {
 			f, has := m.tlsFailures[t]
-			return has && m.clock.Now().Sub(f.at) < tlsRetryInterval
+			return has && !f.isRetryDue(m.clock.Now())
 		})}
 	if s.TLS.Verify {
 		s.CertName = m.trustedCertHostname(n, facts[n])
@@ -263,7 +285,7 @@ func (m *replicationChannelManager) observe(s cluster.ServerFact, position conti
 		m.state.TLSState = m.state.WithObservation(r, facts[r.Source].Server.Connection.Support, m.tlsPolicy())
 	}
 	if r.TLSFailed && r.TLS.Enabled && r.TLS == m.state.Trial {
-		m.tlsFailures[r.TLS] = tlsFailure{m.clock.Now(), r.Error}
+		m.recordTLSFailure(r.TLS, r.Error)
 	}
 
 	f := cluster.ConnectionFact{BaselineTLS: m.state.Baseline, Encrypted: m.state.Encrypted, NeedsTLS: m.minimumTLS(facts).Encrypted,

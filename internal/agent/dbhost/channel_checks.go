@@ -172,7 +172,7 @@ func (m *replicationChannelManager) tryLogin(ctx context.Context, want db.Source
 		if r := m.observedServer.Replica; r.Denied && r.TLS == want.TLS {
 			m.acceptedLogin = want // TLS fails only for the agent; the server's own handshake works
 		} else {
-			m.tlsFailures[want.TLS] = tlsFailure{m.clock.Now(), err.Error()}
+			m.recordTLSFailure(want.TLS, err.Error())
 		}
 	case isRefused:
 		return fmt.Sprintf("%s: %v", want.Node, refused)

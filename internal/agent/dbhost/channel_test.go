@@ -4,8 +4,12 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
+	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/continuity"
+	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
 func TestWithLocalFiles_ReplacesMissingTLSFiles(t *testing.T) {
@@ -22,6 +26,41 @@ func TestWithLocalFiles_ReplacesMissingTLSFiles(t *testing.T) {
 	} {
 		if got := withLocalTLSFiles(tt[0], tt[1]); got != tt[2] {
 			t.Errorf("%+v: got %+v, want %+v", tt[0], got, tt[2])
+		}
+	}
+}
+
+// A connection that breaks during the first handshake must not leave the channel unencrypted for
+// long. Options that fail again must not interrupt replication often.
+func TestDesiredSource_RetriesFailedTLSSoonOnlyOnce(t *testing.T) {
+	var now cluster.Instant
+	c := &config.Config{}
+	c.Server.Replication.TLS = true
+	m := &replicationChannelManager{config: c, activeConfig: func() *config.Active { return &config.Active{} },
+		clock: func() cluster.Instant { return now }, tlsFailures: map[cluster.ChannelTLS]tlsFailure{},
+		loginBackoff: func(cluster.NodeName) *dbtls.LoginBackoff { return nil },
+		nodeFacts:    func() map[cluster.NodeName]cluster.Fact { return nil }}
+	m.state.Trial = cluster.ChannelTLS{Enabled: true}
+	failed := cluster.ServerFact{Replica: cluster.ReplicaFact{Source: "db1", TLS: m.state.Trial, TLSFailed: true}}
+	for _, step := range []struct {
+		at            time.Duration
+		fails, wantOn bool
+	}{
+		{at: 0, wantOn: true},
+		{at: time.Second, fails: true},
+		{at: 2 * time.Second, fails: true}, // the server still shows the same failure
+		{at: 11 * time.Second},
+		{at: 12 * time.Second, wantOn: true},
+		{at: 13 * time.Second, fails: true},
+		{at: 10 * time.Minute},
+		{at: 10*time.Minute + 13*time.Second, wantOn: true},
+	} {
+		now = cluster.Instant(0).Add(step.at)
+		if step.fails {
+			m.observe(failed, continuity.ChannelPositioning{})
+		}
+		if got := m.desiredSource("db1", nil).TLS.Enabled; got != step.wantOn {
+			t.Errorf("after %s, TLS is enabled: %t, want %t", step.at, got, step.wantOn)
 		}
 	}
 }
