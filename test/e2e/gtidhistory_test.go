@@ -40,8 +40,10 @@ func TestManualGTIDAndServerIDChanges_AreHandled(t *testing.T) {
 		},
 		flavor.MySQL: {
 			{"duplicate server_id", gtidHistoryLab.testDuplicateServerID},
-			{"GTID reset on the primary", gtidHistoryLab.testPrimaryGTIDReset},
+			// This step needs a primary that writes nothing, so it precedes every crash. After a rewind
+			// and a reset, the primary would write empty transactions for the rewound GTIDs.
 			{"manual repair", gtidHistoryLab.testManualRepair},
+			{"GTID reset on the primary", gtidHistoryLab.testPrimaryGTIDReset},
 			{"GTID reset on a replica", gtidHistoryLab.testReplicaGTIDReset},
 		},
 	} {
