@@ -28,12 +28,21 @@ const (
 	StallInCommit
 )
 
-func (p ProgressTracker) observeClientLoad(last, s ActivitySample) ProgressTracker {
+// maxListAgeHangFactor times timing.hang limits how long an overload is inferred from an old list of
+// sessions. Without a new list, a commit that has become stuck since then is not visible.
+const maxListAgeHangFactor = 5
+
+func (p ProgressTracker) observeClientLoad(last, s ActivitySample, hangTimeout time.Duration) ProgressTracker {
 	hasAnswered := s.ClientLoad.At > last.ClientLoad.At
 	switch {
 	case s.IsDiskUnfit || s.hasWaitedForDiskSince(last):
 		p.stall = StallUnknown
 	case !hasAnswered && !s.ServesOtherClients:
+		// The overload also delays the query for the sessions, so the kernel's evidence must suffice.
+		wasOverloaded := p.stall == StallBeforeCommit && p.overload.At >= s.ClientLoad.At
+		if wasOverloaded && s.At.Sub(s.ClientLoad.At) <= maxListAgeHangFactor*hangTimeout && s.hasWorkingThreadSince(last) {
+			p.overload.At = s.At
+		}
 	case s.ClientLoad.HasPendingCommit && (hasAnswered || p.binlogWrite.At < s.ClientLoad.At):
 		p.stall, p.stallSeenAt = StallInCommit, s.At
 	default:
@@ -57,7 +66,12 @@ func (s ActivitySample) hasWaitedForDiskSince(last ActivitySample) bool {
 
 // hasRunStatementsSince reports whether a long statement is working. In a deadlocked server, all of them wait.
 func (s ActivitySample) hasRunStatementsSince(last ActivitySample) bool {
-	if s.ClientLoad.HasPacedByClient || s.ClientLoad.IsProcessRunnable && last.ClientLoad.IsProcessRunnable {
+	return s.ClientLoad.HasPacedByClient || s.hasWorkingThreadSince(last)
+}
+
+// hasWorkingThreadSince is the part of hasRunStatementsSince that needs no response from the server.
+func (s ActivitySample) hasWorkingThreadSince(last ActivitySample) bool {
+	if s.ClientLoad.IsProcessRunnable && last.ClientLoad.IsProcessRunnable {
 		return true
 	}
 	return slices.ContainsFunc(s.ClientLoad.Threads, func(id int) bool {

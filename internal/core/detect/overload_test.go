@@ -49,3 +49,31 @@ func TestOverload_NeedsAnswersWorkingDiskAndWorkingStatement(t *testing.T) {
 		}
 	}
 }
+
+// The server lists its sessions for 3 s, and then no longer answers in time.
+func TestOverload_OutlastsLateSessionListWhileThreadsWork(t *testing.T) {
+	const hang, answersUntil = 3 * time.Second, 3
+	for name, tt := range map[string]struct {
+		lastList     ClientLoad
+		isRunnable   bool
+		excusedUntil int
+	}{
+		"threads wait for a CPU":       {ClientLoad{HasPacedByClient: true}, true, 18},
+		"no thread runs":               {ClientLoad{HasPacedByClient: true}, false, answersUntil},
+		"the last list shows a commit": {ClientLoad{HasPacedByClient: true, HasPendingCommit: true}, true, answersUntil - 1},
+	} {
+		var p ProgressTracker
+		at := func(second int) cluster.Instant { return cluster.Instant(0).Add(time.Duration(second) * time.Second) }
+		for second := 1; second < 60; second++ {
+			load := ClientLoad{HasPacedByClient: true}
+			if second >= answersUntil {
+				load = tt.lastList
+			}
+			load.At, load.IsProcessRunnable = at(min(second, answersUntil)), tt.isRunnable
+			p = p.Observe(ActivitySample{At: at(second), ClientLoad: load}, hang)
+		}
+		if got := p.ProgressExplainingSlowCommit().At; got != at(tt.excusedUntil) {
+			t.Errorf("%s: the overload explains slow commits until %s, want %d s", name, got.Sub(0), tt.excusedUntil)
+		}
+	}
+}

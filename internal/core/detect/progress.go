@@ -126,7 +126,7 @@ func (p ProgressTracker) Observe(sample ActivitySample, hangTimeout time.Duratio
 		p.binlogSend = ProgressEvidence{sample.At, "sending the binary log to a replica"}
 	}
 
-	p = p.observeClientLoad(last, sample)
+	p = p.observeClientLoad(last, sample, hangTimeout)
 
 	var activity, cleanup string
 	if sample.ServesOtherClients {
