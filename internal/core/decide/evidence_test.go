@@ -75,7 +75,8 @@ func TestAutomaticRejoin_WaitsOnlyIfReplicasCannotUsePrimary(t *testing.T) {
 		begins bool
 	}{
 		"only clients cannot connect":      {nil, true},
-		"the diverged node cannot connect": {[]worldOption{login(cluster.HealthDown, "db3")}, false},
+		"the diverged node cannot connect": {[]worldOption{login(cluster.HealthDown, "db3")}, true},
+		"a replica cannot connect":         {[]worldOption{login(cluster.HealthDown, "db2")}, false},
 		"the primary hangs":                {[]worldOption{primary(func(f *cluster.Fact) { f.Server.State = cluster.ServerHung })}, false},
 		"the primary is overloaded":        {[]worldOption{primary(func(f *cluster.Fact) { f.Server.BusyReason = "many running threads" })}, false},
 		"a failover is pending":            {[]worldOption{manualFailover, primary(func(f *cluster.Fact) { f.Server.WriteError = "disk full" })}, false},

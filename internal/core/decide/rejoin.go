@@ -186,7 +186,8 @@ func (w World) whyRewindRefused(q cluster.Request, f cluster.Fact, now cluster.I
 
 // isPrimaryUsableByReplicas reports whether the primary has not failed, and every other running data
 // node can connect to it. A problem that only clients or witnesses have must not delay an automatic
-// rejoin, because the rejoined node may be the only one that can take over.
+// rejoin, because the rejoined node may be the only one that can take over. The probes of a diverged
+// node do not count: the firewall rules from its last vote may block them until it replicates again.
 func (w World) isPrimaryUsableByReplicas(now cluster.Instant) bool {
 	p := w.Record.Primary
 	if w.fact(p).Server.State != cluster.ServerUp || detectPrimaryFailure(w, now).why != cluster.NoReason || w.isOverloaded(p, now) {
@@ -194,7 +195,7 @@ func (w World) isPrimaryUsableByReplicas(now cluster.Instant) bool {
 	}
 	connecting := w.nodesThatConnectTo(p, now)
 	return !slices.ContainsFunc(w.Settings.DataNodesExcept(p), func(n cluster.NodeName) bool {
-		return w.isAlive(n, now) && !slices.Contains(connecting, n)
+		return w.isAlive(n, now) && w.fact(n).Errant.IsZero() && !slices.Contains(connecting, n)
 	})
 }
 
