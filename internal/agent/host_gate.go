@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/baton-db/baton/internal/agent/dbhost"
@@ -108,8 +109,10 @@ func (h *hostComponents) extendKernelTimeouts(ctx context.Context, until cluster
 // pollKernelState reads the actual state of the firewall gate and the VIPs from the kernel, at
 // startup and then once per second.
 func (h *hostComponents) pollKernelState(ctx context.Context) {
+	var first sync.Once
 	clock.RunEvery(ctx, time.Second, func() {
 		if gate, err := h.gate.State(ctx); err == nil {
+			first.Do(func() { h.postEvent(func(l *mainLoop) { l.timeline.RecordGateExpiryAtStartup(gate.ExpiredAt) }) })
 			h.postEvent(func(l *mainLoop) { l.onGateState(gate) })
 		}
 		if bound, muted, err := h.vip.Observe(ctx); err == nil {

@@ -25,6 +25,9 @@ type GateState struct {
 	BlockedReplicas []cluster.NodeName // nodes that must not replicate from this server, sorted
 	Blocked         []netip.AddrPort   // sources that this host must not replicate from, sorted
 	FiltersNodes    bool               // the node filter is on
+	// ExpiredAt is when the gate closed because its lease ended. It is 0 if the gate has not closed
+	// in that way, or if it uses a leaseTimer, which leaves no trace.
+	ExpiredAt cluster.Instant
 }
 
 // State reads the firewall gate's state from the kernel, never from a cache. A table that lacks any
@@ -94,6 +97,9 @@ func (s observedGate) state(scope TrafficScope) GateState {
 	st := GateState{Mode: mode, Remaining: remaining, BlockedReplicas: s.blockedReplicas(scope), Blocked: slices.Clone(s.blockedSources),
 		FiltersNodes: s.filtersNodes}
 	slices.SortFunc(st.Blocked, netip.AddrPort.Compare)
+	if end := s.deadline.wallEnd; s.leaseChainMode == Leased && !end.IsZero() && end.Before(s.readAtWallClock) {
+		st.ExpiredAt = max(s.readAtBootClock.Add(end.Sub(s.readAtWallClock)), 0)
+	}
 	return st
 }
 

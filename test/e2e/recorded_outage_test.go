@@ -126,6 +126,25 @@ func TestRecordedOutage_CoversBlockedWrites(t *testing.T) {
 	}
 }
 
+// A pause prevents the failover, so the gate stays closed until the primary's agent returns.
+func TestRecordedOutage_CoversTimeWithoutAgent(t *testing.T) {
+	t.Parallel()
+	l := startLab(t, lab.Options{Flavor: flavor.MySQL, Witness: true, Defaults: true})
+	clients := startClients(t, l, load.Options{})
+	defer clients.Stop()
+	requireClientsCanWrite(t, clients)
+
+	mustRunBaton(t, l, "db1", "pause", "--why", "test")
+	mustInjectFault(t, l, "agent-kill", "db1")
+	down := waitForBlockedClients(t, clients)
+	_, err := l.Faults.Heal(testContext(t))
+	noError(t, err)
+	requireClientsCanWrite(t, clients)
+	if history := requireRecordedInterruption(t, l, "db1", down); !strings.Contains(history, "the agent was not running") {
+		t.Error("the history does not name the cause")
+	}
+}
+
 // waitForBlockedClients waits until no client has completed a write for longer than a failover takes. It
 // returns that time minus 10 %, which is the accepted error of a recorded outage.
 func waitForBlockedClients(t *testing.T, clients *load.Client) (down time.Duration) {

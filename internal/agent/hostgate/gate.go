@@ -54,7 +54,7 @@ func (g firewallGate) State(ctx context.Context) (node.GateState, error) {
 	if err != nil {
 		return node.GateState{}, err
 	}
-	state := node.GateState{Mode: reconcile.GateMode(s.Mode), BlockedReplicas: s.BlockedReplicas, FiltersNodes: s.FiltersNodes}
+	state := node.GateState{Mode: reconcile.GateMode(s.Mode), BlockedReplicas: s.BlockedReplicas, FiltersNodes: s.FiltersNodes, ExpiredAt: s.ExpiredAt}
 	if s.Mode == fence.RequestsPaused || s.Mode == fence.AllTrafficPaused {
 		state.Mode = reconcile.GateClientsPaused
 	}

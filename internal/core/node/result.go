@@ -50,7 +50,8 @@ type GateState struct {
 	Mode            reconcile.GateMode
 	BlockedReplicas []cluster.NodeName
 	Blocked         []cluster.NodeName
-	FiltersNodes    bool // the gate applies to clients on the other nodes' hosts
+	FiltersNodes    bool            // the gate applies to clients on the other nodes' hosts
+	ExpiredAt       cluster.Instant // when the gate closed because its lease ended; 0 if it has not, or if that is unknown
 }
 
 // UpdateGate stores a complete reading of the firewall gate.

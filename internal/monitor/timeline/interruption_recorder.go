@@ -83,6 +83,29 @@ func (r *Recorder) RecordUnreachable(since cluster.Instant, detail string) {
 	r.setInterruptionCause(cluster.NoNewConnections, detail)
 }
 
+// RecordGateExpiryAtStartup records when the firewall gate closed while no agent renewed the lease, or
+// 0 if it did not. If this node is still the primary, its first write ends that interruption.
+func (r *Recorder) RecordGateExpiryAtStartup(at cluster.Instant) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.writes.gateExpiredAt = at
+}
+
+// includeGateExpiry lets the current interruption begin when the gate closed without an agent.
+func (r *Recorder) includeGateExpiry() {
+	w := &r.writes
+	at := w.gateExpiredAt
+	if w.gateExpiredAt = 0; at == 0 || r.phase != cluster.PhaseSteady || !r.extendInterruption(r.Now()) {
+		return
+	}
+	e := &w.current
+	if !e.WallTime.IsZero() {
+		e.WallTime = e.WallTime.Add(at.Sub(e.From))
+	}
+	e.LastWrite, e.From = at, at
+	r.setInterruptionCause(cluster.LeaseExpired, "the agent was not running")
+}
+
 // DescribeInterruption adds a detail, such as the holder of a lock, if writes fail for this reason.
 func (r *Recorder) DescribeInterruption(reason cluster.Reason, detail string) {
 	r.mu.Lock()
@@ -106,10 +129,12 @@ func (r *Recorder) RecordCompletedWrite() {
 
 // recordWrite records that this primary has completed a write between the given time and now.
 func (r *Recorder) recordWrite(after cluster.Instant) {
-	w, e, now := &r.writes, r.writes.current, r.Now()
+	w := &r.writes
 	if !w.last.IsOwn || w.isUnreachable {
 		return
 	}
+	r.includeGateExpiry()
+	e, now := w.current, r.Now()
 	w.firstAt = cmp.Or(w.firstAt, after)
 	r.setLastWrite(after)
 	e.Until = min(e.Until, after)

@@ -150,6 +150,14 @@ func TestInterruption_IsListedInHistory(t *testing.T) {
 			w.probe(11_000, 19_500, cluster.WritesLocked)
 			w.probe(20_000, 20_000, "")
 		}, "7 - db1 20.00 s writes-locked"},
+		"the gate closes without an agent": {func(w *probedCluster) {
+			w.setTime(2000)
+			closedAt := w.nodes["db1"].Now()
+			w.setTime(11_500)
+			w.restartAgent()
+			w.nodes["db1"].RecordGateExpiryAtStartup(closedAt)
+			w.probe(12_000, 13_000, "")
+		}, "7 - db1 10.00 s lease-expired: the agent was not running"},
 		"it ends while the agent restarts": {func(w *probedCluster) {
 			w.probe(500, 10_500, cluster.WritesLocked)
 			w.restartAgent()

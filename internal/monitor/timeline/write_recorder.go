@@ -32,6 +32,7 @@ type writeState struct {
 	isProbeInconclusive bool              // the last probe did not show whether clients can write
 	current             InterruptionEvent // From is 0 unless a write has failed since the last one
 	hasNotWritten       bool              // every status since the promotion shows no new transaction
+	gateExpiredAt       cluster.Instant   // when the gate closed before this agent started; 0 after the first write
 }
 
 // ServerSample is a status of the local server.
@@ -56,7 +57,11 @@ func (r *Recorder) trackPrimary(o ClusterRecordObservation) (previous LastWrite)
 	if previous = r.writes.last; previous.IsOwn {
 		previous.SeenUntil = o.At
 	}
-	r.writes = writeState{primary: primary, last: LastWrite{Epoch: epoch, IsOwn: primary == r.Node}, hasNotWritten: !o.InitialRead}
+	next := writeState{primary: primary, last: LastWrite{Epoch: epoch, IsOwn: primary == r.Node}, hasNotWritten: !o.InitialRead}
+	if previous.Epoch == 0 {
+		next.gateExpiredAt = r.writes.gateExpiredAt
+	}
+	r.writes = next
 	return previous
 }
 
