@@ -73,12 +73,9 @@ func (r *Recorder) RecordUnreachable(since cluster.Instant, detail string) {
 	if w.isUnreachable = since != 0 && w.last.At != 0 && r.extendInterruption(r.Now()); !w.isUnreachable {
 		return
 	}
-	if e := &w.current; isNew {
-		from := min(max(since, w.firstAt), e.From)
-		if !e.WallTime.IsZero() {
-			e.WallTime = e.WallTime.Add(from.Sub(e.From))
-		}
-		e.From, e.LastWrite = from, max(from.Add(-r.lastSample.ProbeInterval), w.firstAt) // the fault began between two probes
+	if isNew {
+		from := min(max(since, w.firstAt), w.current.From)
+		r.backdateInterruption(from, max(from.Add(-r.lastSample.ProbeInterval), w.firstAt)) // the fault began between two probes
 	}
 	r.setInterruptionCause(cluster.NoNewConnections, detail)
 }
@@ -98,12 +95,17 @@ func (r *Recorder) includeGateExpiry() {
 	if w.gateExpiredAt = 0; at == 0 || r.phase != cluster.PhaseSteady || !r.extendInterruption(r.Now()) {
 		return
 	}
-	e := &w.current
-	if !e.WallTime.IsZero() {
-		e.WallTime = e.WallTime.Add(at.Sub(e.From))
-	}
-	e.LastWrite, e.From = at, at
+	r.backdateInterruption(at, at)
 	r.setInterruptionCause(cluster.LeaseExpired, "the agent was not running")
+}
+
+// backdateInterruption moves the start of the current interruption, and its wall time with it.
+func (r *Recorder) backdateInterruption(from, lastWrite cluster.Instant) {
+	e := &r.writes.current
+	if !e.WallTime.IsZero() {
+		e.WallTime = e.WallTime.Add(from.Sub(e.From))
+	}
+	e.From, e.LastWrite = from, lastWrite
 }
 
 // DescribeInterruption adds a detail, such as the holder of a lock, if writes fail for this reason.
