@@ -2,6 +2,8 @@ package dbtest
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/baton-db/baton/internal/core/flavor"
@@ -41,5 +43,33 @@ func testEventAttributes(t *testing.T, db1, db2 *testNode) {
 		if got := n.QueryValue(t, attributes); got != want[n] {
 			t.Errorf("the switchover changed the events\nfrom %s\nto   %s", want[n], got)
 		}
+	}
+}
+
+// testOverlappingEventRecords records the events twice at once, as the write probe and the step that
+// enables the events do on a new primary. The record must cover the last change.
+func testOverlappingEventRecords(t *testing.T, primary *testNode) {
+	save := func() error { _, err := primary.db.SaveScheduledEventStates(testContext(t)); return err }
+	alter := func(secondsAhead int, status string) {
+		primary.ExecUnlogged(t, fmt.Sprintf("SET timestamp = UNIX_TIMESTAMP() + %d", secondsAhead), "ALTER EVENT app.toggled "+status, "SET timestamp = DEFAULT")
+	}
+	primary.ExecUnlogged(t, "CREATE EVENT app.toggled ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO SET @a = 1")
+	for round := 1; round <= 30 && !t.Failed(); round++ {
+		alter(4*round, "ENABLE")
+		first := make(chan error)
+		go func() { first <- save() }()
+		alter(4*round+2, "DISABLE")
+		if err := errors.Join(save(), <-first); err != nil {
+			t.Errorf("round %d: %v", round, err)
+		}
+		want := primary.QueryValue(t, "SELECT CONCAT(FLOOR(UNIX_TIMESTAMP(last_altered)), '=0,toggled=0') FROM information_schema.events WHERE event_name = 'toggled'")
+		got := primary.QueryValue(t, "SELECT GROUP_CONCAT(event_name, '=', enabled ORDER BY schema_name) FROM baton.events WHERE schema_name = '' OR event_name = 'toggled'")
+		if got != want {
+			t.Errorf("round %d: the record is %s, want %s", round, got, want)
+		}
+	}
+	primary.ExecUnlogged(t, "DROP EVENT app.toggled")
+	if err := save(); err != nil {
+		t.Error(err)
 	}
 }

@@ -64,6 +64,7 @@ func testPrimaryOps(t *testing.T, d Driver) {
 	t.Run("commits waiting for an acknowledgement", func(t *testing.T) { testAckWaiters(t, db1, db2) })
 	t.Run("scheduled events", func(t *testing.T) { testScheduledEvents(t, db1, db2) })
 	t.Run("scheduled events keep their attributes", func(t *testing.T) { testEventAttributes(t, db1, db2) })
+	t.Run("overlapping records of scheduled events cover the last change", func(t *testing.T) { testOverlappingEventRecords(t, db1) })
 	t.Run("unsupported acknowledgement count is refused", func(t *testing.T) {
 		if db1.spec.supportsMultipleAcks {
 			t.Skip("this flavor supports several acknowledgements")

@@ -74,8 +74,14 @@ func (e scheduledEvent) isNewerThanRecord(wasEnabled map[string]bool) bool {
 	return isKnown && e.isReplicaSideDisabled() && !e.isAlteredLocally && e.alteredAt > second
 }
 
-// SaveScheduledEventStates implements db.Server.
+// SaveScheduledEventStates implements db.Server. Calls run one at a time: otherwise an older reading
+// could be committed last, or the two transactions could deadlock.
 func (s *Server) SaveScheduledEventStates(ctx context.Context) (changed bool, err error) {
+	if err := s.eventRecord.Acquire(ctx, 1); err != nil {
+		return false, fmt.Errorf("wait for the previous record of scheduled events: %w", err)
+	}
+	defer s.eventRecord.Release(1)
+
 	var changes []string
 	err = s.ObserveConn.Use(ctx, func(l *Connection) error {
 		events, err := listEvents(ctx, l)

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/db"
 )
@@ -79,7 +81,8 @@ type Server struct {
 	tlsFailures   sync.Map    // the sources and options with which the last TLS handshake failed
 	ackStatements ackStatements
 	prepared      atomic.Pointer[preparedChannel]
-	lastMarker    *markerReading // used only while holding StatusConn
+	lastMarker    *markerReading      // used only while holding StatusConn
+	eventRecord   *semaphore.Weighted // held from reading the scheduled events until their record is committed
 
 	dialect       Dialect
 	temporary     temporarySettings
@@ -96,7 +99,7 @@ func Open(c db.Config, d Dialect) (*Server, error) {
 	if err := c.Validate(); err != nil {
 		return nil, fmt.Errorf("open a connection to the server at %q: %w", c.Socket, err)
 	}
-	s := &Server{Config: c, dialect: d}
+	s := &Server{Config: c, dialect: d, eventRecord: semaphore.NewWeighted(1)}
 	s.loadTemporarySettings()
 	s.StatusConn = newSharedConn(s.newDialer(c.Agent, true, nil))
 	s.pingConn = newSharedConn(s.newDialer(c.Agent, false, nil))
