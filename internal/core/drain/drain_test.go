@@ -85,6 +85,15 @@ func TestReport_CountsByAccountAndHost(t *testing.T) {
 	}
 }
 
+func TestReport_LoginIsNoInterruptedTransaction(t *testing.T) {
+	var r Report
+	r.Add([]Conn{{Client: netip.MustParseAddrPort("10.0.0.9:1")}},
+		[]Session{{User: "unauthenticated user", Host: "10.0.0.9", Port: 1, IsRunning: true, IsLoggingIn: true}})
+	if want := "1 connection in an unknown state (?@10.0.0.9: 1); no connection drained"; r.String() != want {
+		t.Errorf("got %q, want %q", r, want)
+	}
+}
+
 func TestSample_SessionsStayCurrentOnlyWithoutActivity(t *testing.T) {
 	for name, change := range map[string]func(*Sample){
 		"unchanged":         func(*Sample) {},

@@ -19,7 +19,7 @@ type ClientResult struct {
 	// PossiblyInterrupted counts the idle connections that ended within a second of their last query.
 	// The application may have been working between two queries of one request.
 	PossiblyInterrupted int `json:"possibly_interrupted,omitempty"`
-	// Unknown counts the connections whose session was not found, as with the PROXY protocol.
+	// Unknown counts the connections whose session was not found, as with the PROXY protocol, or was still logging in.
 	Unknown int `json:"unknown,omitempty"`
 }
 
@@ -45,7 +45,7 @@ func (r *Report) Add(conns []Conn, sessions []Session) {
 	var added Report
 	for _, c := range conns {
 		switch s, isKnown := index.find(c.Client); {
-		case !isKnown:
+		case !isKnown, s.IsLoggingIn:
 			added = append(added, ClientResult{User: unknownUser, Host: c.Client.Addr().String(), Unknown: 1})
 		case s.isBusy():
 			added = append(added, ClientResult{User: s.User, Host: s.Host, Interrupted: 1})

@@ -17,6 +17,8 @@ type Session struct {
 	// AgeSeconds is the age of the transaction, or else of the running statement.
 	AgeSeconds uint64 `json:"age_s"`
 	IsInternal bool   `json:"-"` // belongs to Baton, to replication or to the server
+	// IsLoggingIn is true until the client has authenticated. The session may then turn out to be internal.
+	IsLoggingIn bool `json:"-"`
 }
 
 type account struct{ user, host string }

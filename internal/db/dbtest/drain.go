@@ -3,9 +3,11 @@ package dbtest
 import (
 	"fmt"
 	"net"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/baton-db/baton/internal/core/drain"
 	"github.com/baton-db/baton/internal/db"
 )
 
@@ -144,6 +146,16 @@ func testCountPendingLogins(t *testing.T, db1 *testNode) {
 		t.Fatal(err)
 	}
 	want(1)
+	sessions, err := s.SessionStates(testContext(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var report drain.Report
+	report.Add([]drain.Conn{{Client: c.LocalAddr().(*net.TCPAddr).AddrPort()}}, sessions)
+	found := slices.ContainsFunc(sessions, func(one drain.Session) bool { return one.IsLoggingIn })
+	if total := report.Total(); !found || total.Unknown != 1 {
+		t.Errorf("a pending login is reported as %q, from the sessions %+v", report, sessions)
+	}
 	c.Close()
 	want(0)
 }

@@ -68,7 +68,7 @@ func (s *Session) CountPendingLogins(ctx context.Context) (n int, err error) {
 	err = s.RunStepBesideReplication(ctx, "count unauthenticated connections", func() error {
 		all, err := s.server.queryBriefProcessList(ctx, s.Conn)
 		for _, c := range all {
-			if c.command == "Connect" && !c.isInternal {
+			if c.isLoggingIn() {
 				n++
 			}
 		}

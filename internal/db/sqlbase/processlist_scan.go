@@ -74,3 +74,6 @@ func (c processEntry) isClient() bool { return !c.isInternal && c.command != "Co
 func (c processEntry) isRunningClientStatement() bool {
 	return c.isClient() && (c.command == "Busy" || c.command != "Sleep" && c.Query != "")
 }
+
+// isLoggingIn reports whether the client has not authenticated yet.
+func (c processEntry) isLoggingIn() bool { return !c.isInternal && c.command == "Connect" }

@@ -53,7 +53,7 @@ func (s *Server) querySessionStates(ctx context.Context, l *Connection) (all []d
 		return nil, err
 	}
 	for _, p := range processes {
-		one := drain.Session{Thread: p.Thread, User: p.User, Host: withoutPort(p.Host), IsInternal: p.isInternal, IsRunning: p.command != "Sleep"}
+		one := drain.Session{Thread: p.Thread, User: p.User, Host: withoutPort(p.Host), IsInternal: p.isInternal, IsRunning: p.command != "Sleep", IsLoggingIn: p.isLoggingIn()}
 		if port, hasPort := strings.CutPrefix(p.Host, one.Host+":"); hasPort {
 			one.Port = uint16(ParseNumber(port))
 		}
