@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
@@ -47,6 +48,15 @@ func TestUnmanagedSemiSyncReplica_NodeWithoutAgentHasRemedy(t *testing.T) {
 	noError(t, l.Agents.Stop(ctx, "w1"))
 	noError(t, l.Agents.Stop(ctx, replica))
 	waitForQueryResult(t, l, primary, "SELECT @@read_only", "1")
+	// An earlier election would keep the replica in the ack set.
+	noError(t, waitStatus(ctx, l, "the replica's agent counts as unreachable", []string{primary}, func(st api.Status) error {
+		for _, n := range st.Nodes {
+			if string(n.Name) == replica && n.RuntimeRole == api.RoleUnreachable {
+				return nil
+			}
+		}
+		return fmt.Errorf("the state is %s", st.Headline())
+	}))
 	noError(t, l.Agents.Start(ctx, "w1"))
 	requireCondition(t, l, primary, cluster.SemiSyncUnexpectedReplica, "If the agent of a node is stopped, start it")
 
