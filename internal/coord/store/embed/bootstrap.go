@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -172,7 +173,10 @@ func (m *Member) announceNewNode(savedIdentity *memberIdentity) (stopAnnouncing 
 		return func() {}, nil
 	}
 	info := m.opts.tlsInfo()
-	l, err := transport.NewListenerWithOpts(m.opts.Peers[m.opts.Self].String(), "https", transport.WithTLSInfo(&info))
+	var l net.Listener
+	if l, err = listenTemporarily(m.opts.Peers[m.opts.Self]); err == nil {
+		l, err = transport.NewTLSListener(l, &info)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("listen for queries from the other nodes: %w", err)
 	}
