@@ -98,6 +98,8 @@ func TestSchedule_AddsExtraJobOnlyIfCPUsHaveRoom(t *testing.T) {
 	light, busy := poolJob{slots: 1, expected: time.Minute, cpu: time.Second}, poolJob{slots: 1, expected: time.Minute, cpu: time.Minute}
 	heavy, exclusive := light, light
 	heavy.slots, exclusive.slots = 2, 3
+	bursty := light
+	bursty.tests = []poolTest{{name: "TestChaosMatrix_MySQLPairPart1"}}
 	for _, tt := range []struct {
 		jobs []poolJob
 		want time.Duration
@@ -107,6 +109,8 @@ func TestSchedule_AddsExtraJobOnlyIfCPUsHaveRoom(t *testing.T) {
 		{[]poolJob{busy, light, light, light}, time.Minute},
 		{[]poolJob{busy, busy, light, light}, 2 * time.Minute},
 		{[]poolJob{busy, light, light, busy}, 2 * time.Minute},
+		{[]poolJob{bursty, bursty, bursty, light}, 2 * time.Minute},
+		{[]poolJob{bursty, bursty, light, light}, time.Minute},
 		{[]poolJob{exclusive, light}, 2 * time.Minute},
 		{[]poolJob{heavy, heavy, light, light, light, light}, 2 * time.Minute},
 	} {

@@ -126,12 +126,17 @@ type poolJob struct {
 	cpu      time.Duration // 0 if it was not measured
 }
 
-// cores returns the job's average use of the CPU. A job that was not measured counts as busy.
+// cores returns the job's average use of the CPU. A job that was not measured counts as busy,
+// and a bursty one uses at least the share of its slot.
 func (j poolJob) cores() float64 {
 	if j.cpu == 0 {
 		return 1
 	}
-	return j.cpu.Seconds() / j.expected.Seconds()
+	average := j.cpu.Seconds() / j.expected.Seconds()
+	if slices.ContainsFunc(j.tests, func(t poolTest) bool { return t.isIn(burstyTests) }) {
+		return max(average, coresPerSlot)
+	}
+	return average
 }
 
 // timeout allows for a slow machine, and for the time that lab tests reserve for their cleanup.

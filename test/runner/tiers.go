@@ -139,6 +139,9 @@ var (
 		"TestFailover_WorksWithSevenServers", "TestErrantTransactions_OnReplicasAreResolved", "TestService_(FailsOver|FailoverFollows|Operations).*",
 		"TestDemo_(FailsOver|OrdinaryUser|Container).*", "TestChaos_.*", "TestFleetRoll_.*", "TestReaderEndpoints_.*", "TestBufferPoolWarmUp_.*",
 	}
+
+	// burstyTests limit the outage while servers and agents restart, which needs much more than their average CPU time.
+	burstyTests = []string{"TestChaosMatrix_.*"}
 )
 
 // sharedLabGroups lists short tests that leave their cluster intact. The tests of a group run in one

@@ -119,7 +119,7 @@ func TestTiers_ListOnlyExistingTests(t *testing.T) {
 			t.Errorf("%s is listed twice or does not exist", id)
 		}
 	}
-	if _, err := selectTests(all, slices.Concat(exclusiveTests, heavyTests, slices.Concat(sharedLabGroups...))); err != nil {
+	if _, err := selectTests(all, slices.Concat(exclusiveTests, heavyTests, burstyTests, slices.Concat(sharedLabGroups...))); err != nil {
 		t.Error(err)
 	}
 	for _, test := range all {
