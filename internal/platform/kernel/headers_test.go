@@ -39,7 +39,7 @@ var missingInHeaders = map[string]map[string]string{
 // library, process flags in /proc, MySQL's error codes, types and helpers of x/sys, and the nftables
 // expression notrack, which has no attributes.
 var notKernelInterface = regexp.MustCompile(`^(AF_\w+|SOCK_(STREAM|DGRAM|RAW|CLOEXEC|NONBLOCK)|SOL_NETLINK|MSG_(PEEK|DONTWAIT)|[RWX]_OK|ST_RDONLY|ENOTSUP|` +
-	`IPV6_(JOIN|LEAVE)_GROUP|TCP_LISTEN|expr\.Notrack|[EC]R_\w+|` +
+	`IPV6_(JOIN|LEAVE)_GROUP|SHUT_RDWR|TCP_LISTEN|expr\.Notrack|[EC]R_\w+|` +
 	`PF_(EXITING|POSTCOREDUMP|DUMPCORE|SIGNALED)|(Errno|Signal|NlMsghdr|Sockaddr|Major|Minor|NsecTo\w+|ByteSliceToString|ParseSocketControlMessage|(Raw)?Syscall6?)\(\))$`)
 
 // systemCallOfWrapper maps the prefixes of x/sys functions to system calls with another name.
