@@ -71,7 +71,7 @@ func (s *Session) killClientsThenAckWaiters(ctx context.Context, sessions []proc
 		switch {
 		case c.isAckWaiter():
 			waiters = append(waiters, c)
-		case isOwnWrite, !c.isInternal && c.command != "Connect":
+		case isOwnWrite, c.isClient():
 			clients = append(clients, c)
 		}
 	}

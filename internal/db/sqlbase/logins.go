@@ -27,7 +27,7 @@ func (s *Server) CountClientsByUserAndHost(ctx context.Context) ([]convergence.L
 func countLoginsByUserAndHost(all []processEntry) []convergence.Login {
 	counts := map[convergence.Login]int{}
 	for _, c := range all {
-		if !c.isInternal && c.command != "Connect" {
+		if c.isClient() {
 			counts[convergence.Login{User: c.User, Host: withoutPort(c.Host)}]++
 		}
 	}
