@@ -228,18 +228,7 @@ func testRelayLogPreserved(t *testing.T, d Driver) {
 		db1.Exec(t, "CREATE TABLE app.big (v LONGBLOB) ENGINE=InnoDB")
 		before := db1.executedGTIDs()
 		db2.waitForObservation("the replica has created the table", func(o db.Observation) bool { return o.Server.Executed.Contains(before) })
-		proxy := newByteLimitProxy(t, db1)
-		db2.runStep(func(ctx context.Context, s db.Session) error {
-			source := db1.asSource(true)
-			source.Port = proxy.port
-			return s.ReplicateFrom(ctx, source)
-		})
-
-		db2.waitForObservation("the replica is receiving through the proxy", func(o db.Observation) bool { return o.Server.Replica.Receiver })
-		proxy.allowBytes(1_000_000) // a quarter of the next transaction
-		db1.Exec(t, "INSERT INTO app.big SELECT REPEAT('x', 100000) FROM information_schema.collations LIMIT 40")
-		WaitUntil(t, func() bool { return relayLogSize(t, db2) > 500_000 },
-			func() string { return "the transaction did not start to arrive" })
+		receivePartialTransaction(t, db1, db2)
 		s := db2.openSession()
 		held, err := s.StopReceiver(testContext(t))
 		if err != nil {
@@ -415,4 +404,20 @@ func relayLogSize(t *testing.T, n *testNode) (size int64) {
 		}
 	}
 	return size
+}
+
+// receivePartialTransaction leaves db2 with the start of a transaction that inserts 40 rows into app.big.
+func receivePartialTransaction(t *testing.T, db1, db2 *testNode) {
+	proxy := newByteLimitProxy(t, db1)
+	db2.runStep(func(ctx context.Context, s db.Session) error {
+		source := db1.asSource(true)
+		source.Port = proxy.port
+		return s.ReplicateFrom(ctx, source)
+	})
+
+	db2.waitForObservation("the replica is receiving through the proxy", func(o db.Observation) bool { return o.Server.Replica.Receiver })
+	proxy.allowBytes(1_000_000) // a quarter of the next transaction
+	db1.Exec(t, "INSERT INTO app.big SELECT REPEAT('x', 100000) FROM information_schema.collations LIMIT 40")
+	WaitUntil(t, func() bool { return relayLogSize(t, db2) > 500_000 },
+		func() string { return "the transaction did not start to arrive" })
 }
