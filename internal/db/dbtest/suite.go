@@ -44,6 +44,7 @@ func (d Driver) Run(t *testing.T) {
 		"blocked detach":      testStopWaitingDuringDetach,
 		"blockers":            testListBlockers,
 		"applier progress":    testApplierProgress,
+		"interrupted applier": testInterruptedApplier,
 		"sessions":            testSessions,
 		"replication":         testReplication,
 		"failover":            testFailover,

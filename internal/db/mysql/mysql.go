@@ -35,6 +35,8 @@ type Server struct {
 
 	foreignKeys foreignKeyLoader
 
+	applierKill applierKill
+
 	mu    sync.Mutex // guards the fields below
 	cache parsedGTIDCache
 }

@@ -54,6 +54,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 	if err != nil {
 		return sqlbase.ObservationSample{}, err
 	}
+	s.applierKill.observe(&r)
 	r.resolveWorkerError(ctx, l)
 	s.foreignKeys.observe(id, r.IsApplierRunning() || !sqlbase.IsOn(v["plain_read_only"]))
 	semi := flavor.AddCurrentNameAliases(reported)

@@ -84,6 +84,7 @@ func (s *Server) killApplierWorkers(ctx context.Context, workers []map[string]st
 	defer cancel()
 	return s.ObserveConn.Use(ctx, func(l *sqlbase.Connection) error {
 		for _, w := range workers {
+			s.applierKill.state.Store(applierKilled)
 			if err := sqlbase.KillConnection(ctx, l, sqlbase.ParseNumber(w["id"])); err != nil {
 				return fmt.Errorf("kill an applier worker: %w", err)
 			}
@@ -98,7 +99,7 @@ func (s *session) StartApplier(ctx context.Context) error {
 		if err := s.avoidSkippingOwnTransactions(ctx, gtid.Set{}); err != nil {
 			return err
 		}
-		return s.allowWrites(ctx, "START REPLICA SQL_THREAD"+defaultChannelClause)
+		return s.startApplierWith(ctx, "START REPLICA SQL_THREAD"+defaultChannelClause)
 	})
 }
 
@@ -141,7 +142,7 @@ func (s *session) waitUntilApplied(ctx context.Context, want gtid.Set, progress 
 		case started:
 			return &db.ApplierError{Code: r.SQLErrno, Text: r.SQLError}
 		default:
-			if err := s.allowWrites(ctx, "START REPLICA SQL_THREAD"+defaultChannelClause); err != nil {
+			if err := s.startApplierWith(ctx, "START REPLICA SQL_THREAD"+defaultChannelClause); err != nil {
 				return err
 			}
 			started = true
@@ -171,7 +172,7 @@ func (s *session) restartApplierWithoutDelay(ctx context.Context) error {
 	if r.IsReceiverStopped() {
 		change += fmt.Sprintf(", SOURCE_AUTO_POSITION = 0, RELAY_LOG_FILE = %s, RELAY_LOG_POS = %d", sqlbase.Quote(r.relayFile), r.relayPos)
 	}
-	return s.allowWrites(ctx, change+defaultChannelClause, "START REPLICA SQL_THREAD"+defaultChannelClause)
+	return s.startApplierWith(ctx, change+defaultChannelClause, "START REPLICA SQL_THREAD"+defaultChannelClause)
 }
 
 // DetachFromSource implements db.ReplicaOps.
@@ -295,10 +296,10 @@ func (s *session) switchReceiverToSource(ctx context.Context, source db.Source) 
 // if the server lost its relay log in a power failure; the server may report that only at START
 // REPLICA.
 func (s *session) startReplication(ctx context.Context, source db.Source) error {
-	err := s.allowWrites(ctx, s.changeSourceSQL(source), "START REPLICA"+defaultChannelClause)
+	err := s.startApplierWith(ctx, s.changeSourceSQL(source), "START REPLICA"+defaultChannelClause)
 	switch sqlbase.ErrorCode(err) {
 	case sqlbase.ErApplierWorkerGaps, sqlbase.ErApplierInfoLost, sqlbase.ErSourceInfoLost:
-		err = s.Exec(ctx, "RESET REPLICA"+defaultChannelClause, s.changeSourceSQL(source), "START REPLICA"+defaultChannelClause)
+		err = s.startApplierWith(ctx, "RESET REPLICA"+defaultChannelClause, s.changeSourceSQL(source), "START REPLICA"+defaultChannelClause)
 	}
 	return err
 }

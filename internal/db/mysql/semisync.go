@@ -57,7 +57,7 @@ func (s *session) ResendAck(ctx context.Context) error {
 				sqlbase.Quote(r.appliedFile), r.appliedPos)
 		}
 		connected = true
-		return s.Exec(ctx, "CHANGE REPLICATION SOURCE TO "+positionClause+defaultChannelClause, "START REPLICA"+defaultChannelClause)
+		return s.startApplierWith(ctx, "CHANGE REPLICATION SOURCE TO "+positionClause+defaultChannelClause, "START REPLICA"+defaultChannelClause)
 	})
 	if err != nil || !connected {
 		return err
