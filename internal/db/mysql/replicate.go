@@ -12,6 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/sqlbase"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // StopReceiver implements db.ReplicaOps.
@@ -52,6 +53,9 @@ func (s *session) stopApplier(ctx context.Context) error {
 	if err != nil && sqlbase.ErrorCode(err) == 0 { // if the server refuses the query, the stop only takes longer
 		return fmt.Errorf("list the applier's workers: %w", err)
 	}
+	if err := s.abortPartialTransactionOn57(ctx, workers); err != nil {
+		return err
+	}
 	stopping, stopped := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopped()
 	var watch sync.WaitGroup
@@ -66,6 +70,28 @@ func (s *session) stopApplier(ctx context.Context) error {
 		return errors.Join(s.addBackupLockHolder(ctx, err), killErr)
 	}
 	return nil
+}
+
+// abortPartialTransactionOn57 kills the workers if one has a partial transaction, and waits until the
+// applier has ended. After STOP REPLICA, MySQL 5.7 would wait the whole minute even without workers.
+func (s *session) abortPartialTransactionOn57(ctx context.Context, workers []map[string]string) error {
+	if len(workers) == 0 || !flavor.IsMySQL57(s.Conn.Version) {
+		return nil
+	}
+	if owned, err := s.Conn.QueryValue(ctx, "SELECT @@global.gtid_owned"); err != nil || owned == "" {
+		return err
+	}
+	now := make(chan struct{})
+	close(now)
+	if err := s.server.killApplierWorkers(ctx, workers, now); err != nil {
+		return err
+	}
+	for clock.Sleep(ctx, 5*time.Millisecond) {
+		if r, err := queryReplicaStatus(ctx, s.Conn); err != nil || !r.IsApplierRunning() {
+			return err
+		}
+	}
+	return context.Cause(ctx)
 }
 
 // killApplierWorkers kills the applier's workers after applierStopGracePeriod, or when killNow is
