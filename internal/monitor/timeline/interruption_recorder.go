@@ -96,6 +96,7 @@ func (r *Recorder) includeGateExpiry() {
 		return
 	}
 	r.backdateInterruption(at, at)
+	w.causes.latest, w.causes.latestSince = cluster.LeaseExpired, at
 	r.setInterruptionCause(cluster.LeaseExpired, "the agent was not running")
 }
 
@@ -163,6 +164,7 @@ func (r *Recorder) extendInterruption(now cluster.Instant) bool {
 	}
 	if e.From == 0 {
 		e.LastWrite, e.From, e.Reason = r.writes.last.At, now, cluster.PrimaryCannotWrite
+		r.writes.causes = interruptionCauses{}
 		if r.writes.runningSince != 0 {
 			e.From = r.writes.runningSince
 		}
@@ -178,18 +180,31 @@ func (r *Recorder) extendInterruption(now cluster.Instant) bool {
 }
 
 // setInterruptionCause sets the cause. A lost quorum takes precedence, because it makes the agent fence
-// a server that works. A failure without a known cause keeps the earlier one, whose backlog may explain it.
+// a server that works. Otherwise the earlier cause remains, because its backlog may explain the later
+// failures, until another known cause has lasted as long.
 func (r *Recorder) setInterruptionCause(reason cluster.Reason, detail string) {
-	e := &r.writes.current
+	e, c := &r.writes.current, &r.writes.causes
+	if reason != c.latest && reason != cluster.PrimaryCannotWrite {
+		c.latest, c.latestSince = reason, r.Now()
+	}
 	switch {
 	case e.Reason == cluster.StoreUnavailable:
 	case reason == cluster.PrimaryCannotWrite &&
 		slices.ContainsFunc(r.unassignedEvents, func(o *recordedEvent) bool { return o.Step == StepAwaitQuorum && !o.ended }):
 		e.Reason, e.Detail = cluster.StoreUnavailable, detail
 	case reason == cluster.PrimaryCannotWrite && e.Reason != reason:
-	case reason != e.Reason || detail != "":
-		e.Reason, e.Detail = reason, detail
+	case reason == e.Reason:
+		e.Detail = cmp.Or(detail, e.Detail)
+	case e.Reason == cluster.PrimaryCannotWrite || r.Now().Sub(c.latestSince) >= c.latestSince.Sub(c.recordedSince):
+		e.Reason, e.Detail, c.recordedSince = reason, detail, c.latestSince
 	}
+}
+
+// interruptionCauses says when the known causes of the current interruption began.
+type interruptionCauses struct {
+	recordedSince cluster.Instant // of the interruption's Reason
+	latest        cluster.Reason
+	latestSince   cluster.Instant
 }
 
 // saveOngoingInterruption copies an interruption that lasts to the timeline, if an update is due.

@@ -114,6 +114,18 @@ func TestInterruption_IsListedInHistory(t *testing.T) {
 			w.probe(20_000, 20_000, cluster.PrimaryCannotWrite)
 			w.probe(20_500, 21_000, "")
 		}, "7 - db1 20.50 s writes-locked: held by backup"},
+		"an overload whose backlog waits for acknowledgements": {func(w *probedCluster) {
+			w.probe(500, 19_000, cluster.PrimaryOverloaded)
+			w.nodes["db1"].DescribeInterruption(cluster.PrimaryOverloaded, "a report")
+			w.probe(19_500, 20_000, cluster.CommitsBlocked)
+			w.probe(20_500, 21_000, "")
+		}, "7 - db1 20.50 s primary-overloaded: a report"},
+		"a later cause that lasts longer": {func(w *probedCluster) {
+			w.probe(500, 5000, cluster.WritesLocked)
+			w.nodes["db1"].DescribeInterruption(cluster.WritesLocked, "held by backup")
+			w.probe(5500, 20_000, cluster.CommitsBlocked)
+			w.probe(20_500, 21_000, "")
+		}, "7 - db1 20.50 s commits-blocked"},
 		"no new connections, while old ones write": {func(w *probedCluster) {
 			w.probe(500, 16_000, "")
 			w.nodes["db1"].RecordUnreachable(w.nodes["db1"].Now().Add(-6*time.Second), "no route")

@@ -26,13 +26,14 @@ type writeState struct {
 	primary cluster.NodeName
 	last    LastWrite // At is 0 before the first write
 
-	firstAt             cluster.Instant   // the first write of this primary
-	isUnreachable       bool              // clients cannot connect
-	runningSince        cluster.Instant   // start of the probe that has not returned yet; 0 if none
-	isProbeInconclusive bool              // the last probe did not show whether clients can write
-	current             InterruptionEvent // From is 0 unless a write has failed since the last one
-	hasNotWritten       bool              // every status since the promotion shows no new transaction
-	gateExpiredAt       cluster.Instant   // when the gate closed before this agent started; 0 after the first write
+	firstAt             cluster.Instant    // the first write of this primary
+	isUnreachable       bool               // clients cannot connect
+	runningSince        cluster.Instant    // start of the probe that has not returned yet; 0 if none
+	isProbeInconclusive bool               // the last probe did not show whether clients can write
+	current             InterruptionEvent  // From is 0 unless a write has failed since the last one
+	causes              interruptionCauses // of current
+	hasNotWritten       bool               // every status since the promotion shows no new transaction
+	gateExpiredAt       cluster.Instant    // when the gate closed before this agent started; 0 after the first write
 }
 
 // ServerSample is a status of the local server.
