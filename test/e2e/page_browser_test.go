@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -55,6 +56,7 @@ func pageTestLabOf(f lab.Fault) string {
 // never reloaded.
 func TestWebUI_ShowsActualClusterStateDuringEveryFault(t *testing.T) {
 	skipUnlessBrowserRun(t)
+	raiseBrowserPriority(t)
 	for _, name := range slices.Sorted(maps.Keys(pageTestLabs)) {
 		t.Run(name, func(t *testing.T) {
 			b := openAllPages(t, startLab(t, pageTestLabs[name]))
@@ -65,6 +67,21 @@ func TestWebUI_ShowsActualClusterStateDuringEveryFault(t *testing.T) {
 			}
 		})
 	}
+}
+
+// raiseBrowserPriority keeps a fault that saturates the CPUs from starving Chromium, which represents
+// a browser on another machine. Chromium starts in its own session, so the kernel may schedule it as
+// a group that has its own nice value. Chromium resets the nice values of its processes.
+func raiseBrowserPriority(t *testing.T) {
+	t.Helper()
+	const script = `#!/bin/sh
+[ ! -e /proc/self/autogroup ] || echo -10 >/proc/self/autogroup
+exec "$WRAPPED_CHROMIUM" "$@"
+`
+	path := filepath.Join(t.TempDir(), "chromium")
+	noError(t, os.WriteFile(path, []byte(script), 0o700))
+	t.Setenv("WRAPPED_CHROMIUM", cmp.Or(os.Getenv("CHROMIUM"), "/usr/bin/chromium"))
+	t.Setenv("CHROMIUM", path)
 }
 
 func checkPagesInFault(t *testing.T, b *remoteBrowser, f lab.Fault) {
