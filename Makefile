@@ -6,7 +6,7 @@
 #   make test-full     the full suite in parts; hours, as root, and resumes when run again (PART=install)
 #   make sim           simulate clusters and whole agents under random faults (SEEDS=1000 FROM=0)
 #   make bench         the outage that clients see for each fault; NAME=list shows the other benchmarks
-#   make docs          the manual as a searchable site in dist/site; needs Python 3.11 with venv
+#   make docs          the manual as a searchable site in dist/site; needs Python 3.15 with venv
 #   make packages      dist/*.deb and dist/*.rpm (without Git, set VERSION=1.2.0)
 #   make install       install from source (PREFIX=/usr DESTDIR=); make uninstall keeps configuration and data
 #   make release       archives, packages, SBOMs and checksums in dist/release (VERSION=1.2.0)
@@ -18,7 +18,7 @@
 system := $(if $(filter Windows_NT,$(OS)),Windows,$(shell uname -s))
 linux_goals := $(filter demo test% bench% $(if $(filter linux,$(GOOS)),,all build),$(or $(MAKECMDGOALS),build))
 ifneq ($(and $(filter-out Linux,$(system)),$(linux_goals)),)
-$(error Baton needs Linux, so use a container: docker run --rm -it -v "$(CURDIR):/src:ro" golang:1.26 sh -c "cp -R /src /baton && make -C /baton $(linux_goals)")
+$(error Baton needs Linux, so use a container: docker run --rm -it -v "$(CURDIR):/src:ro" golang:1.27 sh -c "cp -R /src /baton && make -C /baton $(linux_goals)")
 endif
 
 GO ?= go
@@ -36,9 +36,9 @@ PROGRAMS := ./cmd/baton ./cmd/baton-lab
 
 # These tools are pinned and built from source.
 export STATICCHECK := $(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2
-NFPM               := $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+NFPM               := $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
 CYCLONEDX          := $(GO) run github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
-GOVULNCHECK        := $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.10.0
+GOVULNCHECK        := $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0
 
 .PHONY: all help build packages manual install uninstall clean demo release check-release draft-release vulncheck \
 	test lint ci sim sim-mutants bench page
