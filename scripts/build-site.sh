@@ -11,7 +11,7 @@ site=dist/site
 install_sphinx() {
 	cmp -s $requirements $venv/installed.txt && return
 	if ! python3 -m venv $venv; then
-		echo 'docs: install Python 3.11 or later with venv (Debian: scripts/apt-install.sh python3-venv)' >&2
+		echo 'docs: install Python 3.15 or later with venv' >&2
 		return 1
 	fi
 	$venv/bin/pip install --quiet --disable-pip-version-check --requirement $requirements

@@ -63,7 +63,7 @@ write_launcher() {
 
 install_java() {
 	mvn -q -B -f "$sources/java/pom.xml" dependency:copy-dependencies -DoutputDirectory="$dir/java/lib" >&2 &&
-		javac -proc:none -cp "$dir/java/lib/*" -d "$dir/java/classes" "$sources/java/Drivers.java" &&
+		javac --release 25 -proc:none -cp "$dir/java/lib/*" -d "$dir/java/classes" "$sources/java/Drivers.java" &&
 		write_launcher java "exec java -Xmx1g -XX:+UseSerialGC -XX:TieredStopAtLevel=1 --add-exports java.base/sun.net=ALL-UNNAMED -cp '$dir/java/classes:$dir/java/lib/*' Drivers \"\$@\""
 }
 

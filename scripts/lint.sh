@@ -68,8 +68,8 @@ check_javascript() {
 }
 
 check_python() {
-	if ! python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
-		echo 'lint: skipping the Python files, because Python 3.11 or later with venv is not installed' >&2
+	if ! python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 15))' 2>/dev/null; then
+		echo 'lint: skipping the Python files, because Python 3.15 or later with venv is not installed' >&2
 		return
 	fi
 	scripts/build-site.sh lint

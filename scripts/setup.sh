@@ -271,13 +271,13 @@ unpack_cdc_library() {
 
 # Unpacks moto, an independent implementation of the AWS API, against which a lab runs the cloud guide.
 unpack_moto() (
-	local prefix=.cache/moto version=5.2.1
+	local prefix=.cache/moto version=5.2.7
 	mkdir -p .cache
 	exec 9>"$prefix.lock"
 	flock 9
 	[[ $(cat "$prefix/VERSION" 2>/dev/null) != "$version" ]] || exit 0
 	rm -rf "$prefix"
-	python3 -m pip install --quiet --disable-pip-version-check --no-compile --no-warn-conflicts --target "$prefix" "moto[ec2]==$version" Flask==3.1.2 flask-cors==6.0.1 &&
+	python3 -m pip install --quiet --disable-pip-version-check --no-compile --no-warn-conflicts --target "$prefix" "moto[ec2]==$version" Flask==3.1.3 flask-cors==6.1.0 &&
 		echo "$version" >"$prefix/VERSION"
 )
 
@@ -291,14 +291,12 @@ unpack_kernel_headers() {
 	done
 }
 
-# Unpacks golangci-lint. conda-forge's binary saves minutes of compiling, but it cannot read the
-# standard library of a newer Go than the one that built it.
+# Compiles golangci-lint, because a binary cannot read the standard library of a newer Go than the
+# one that built it.
 unpack_golangci_lint() {
-	local version=2.12.2 built_with=go1.26 prefix=$PWD/.cache/golangci-lint series label
-	series=$(go env GOVERSION | cut -d. -f1,2)
-	label="golangci-lint $version for $series"
+	local version=2.16.0 prefix=$PWD/.cache/golangci-lint label
+	label="golangci-lint $version for $(go env GOVERSION | cut -d. -f1,2)"
 	[[ $(cat "$prefix/VERSION" 2>/dev/null) != "$label" ]] || return 0
-	[[ $series == "$built_with" ]] && unpack_from_conda golangci-lint "$label" "" "golangci-lint=$version" && return
 	echo "setup: compiling $label, which takes a few minutes once"
 	GOTOOLCHAIN=$(go env GOVERSION | cut -d' ' -f1) GOBIN=$prefix/bin go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$version"
 	echo "$label" >"$prefix/VERSION"

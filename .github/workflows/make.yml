@@ -21,7 +21,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 350
     container:
-      image: python:3.12-bookworm # has Git, make and GCC, and the Python for make docs
+      image: python:3.15-bookworm # has Git, make and GCC, and the Python for make docs
       # The labs need network namespaces, cgroups, loop devices and real-time priority.
       options: --privileged --init --cgroupns=host
       volumes:
@@ -34,6 +34,9 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
+      - uses: actions/setup-node@v6
+        with:
+          node-version-file: internal/web/browser/package.json
       - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
