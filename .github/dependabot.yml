@@ -5,6 +5,9 @@ updates:
     directories: [/, /test/client]
     schedule:
       interval: weekly
+    ignore:
+      - dependency-name: github.com/go-sql-driver/mysql
+        versions: ['>= 1.11'] # these do not support MySQL 5.7
     groups:
       etcd: # these modules must have the same version
         patterns: ['go.etcd.io/*']

@@ -5,7 +5,7 @@ go 1.27
 require (
 	github.com/baton-db/baton v0.0.0
 	github.com/baton-db/baton/client v0.0.0
-	github.com/go-sql-driver/mysql v1.11.0
+	github.com/go-sql-driver/mysql v1.10.2
 	github.com/miekg/dns v1.1.76
 )
 
