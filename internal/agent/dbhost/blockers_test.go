@@ -49,13 +49,17 @@ func TestBlockingSessionKiller_KillsBlockingSessionsAfterTimeout(t *testing.T) {
 	}
 	sessions = []db.ClientSession{reader}
 	c.poll(t.Context(), at(1200), limit)
+	if len(killed) != 1 {
+		t.Fatalf("the server had no time to proceed after the first kill: killed %v", killed)
+	}
+	c.poll(t.Context(), at(2000), limit)
 	if !slices.Equal(killed, []uint64{7, 8}) {
 		t.Errorf("want the remaining session killed too: killed %v", killed)
 	}
 	sessions = nil
-	c.poll(t.Context(), at(1400), limit)
+	c.poll(t.Context(), at(2900), limit)
 	sessions = []db.ClientSession{reader}
-	c.poll(t.Context(), at(1600), limit)
+	c.poll(t.Context(), at(3100), limit)
 	if len(killed) != 2 {
 		t.Errorf("a new blocker must get the full timeout: killed %v", killed)
 	}

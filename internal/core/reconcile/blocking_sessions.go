@@ -50,7 +50,8 @@ type BlockingSessionTracker struct {
 }
 
 // Update returns the tracker's state after a successful check of the server, and whether to kill the
-// sessions that the check found.
+// sessions that the check found. The limit starts again after a kill: the statement that was blocked
+// needs time to proceed, and may wait briefly for the sessions that were queued behind it.
 func (t BlockingSessionTracker) Update(isBlocked bool, now cluster.Instant, limit time.Duration) (next BlockingSessionTracker, kill bool) {
 	if !isBlocked {
 		return BlockingSessionTracker{}, false
@@ -58,7 +59,8 @@ func (t BlockingSessionTracker) Update(isBlocked bool, now cluster.Instant, limi
 	if t.blockedSince == 0 {
 		t.blockedSince = now
 	}
-	kill = now.Sub(t.blockedSince) >= limit
-	t.IncludePossible = t.IncludePossible || kill
-	return t, kill
+	if now.Sub(t.blockedSince) < limit {
+		return t, false
+	}
+	return BlockingSessionTracker{IncludePossible: true, blockedSince: now}, true
 }

@@ -48,21 +48,23 @@ func TestIsClusterWaitingForNode_IsTrueIfCandidateReplicatesFromNode(t *testing.
 func TestBlockingSessionTracker_KillsAfterLimit(t *testing.T) {
 	var tracker BlockingSessionTracker
 	for _, check := range []struct {
-		name            string
-		at              time.Duration
-		isBlocked, want bool
+		name                       string
+		at                         time.Duration
+		isBlocked, want, hasKilled bool
 	}{
-		{"not blocked", time.Second, false, false},
-		{"the block begins", 5 * time.Second, true, false},
-		{"just before the limit", 6*time.Second - 1, true, false},
-		{"at the limit", 6 * time.Second, true, true},
-		{"still blocked", 6*time.Second + 1, true, true},
-		{"the block ends", 7 * time.Second, false, false},
-		{"a new block gets the full limit", 8 * time.Second, true, false},
+		{"not blocked", time.Second, false, false, false},
+		{"the block begins", 5 * time.Second, true, false, false},
+		{"just before the limit", 6*time.Second - 1, true, false, false},
+		{"at the limit", 6 * time.Second, true, true, true},
+		{"still blocked just after the kill", 6*time.Second + 1, true, false, true},
+		{"just before the second limit", 7*time.Second - 1, true, false, true},
+		{"at the second limit", 7 * time.Second, true, true, true},
+		{"the block ends", 8 * time.Second, false, false, false},
+		{"a new block gets the full limit", 9 * time.Second, true, false, false},
 	} {
 		var kill bool
 		tracker, kill = tracker.Update(check.isBlocked, cluster.Instant(check.at), time.Second)
-		if kill != check.want || tracker.IncludePossible != check.want {
+		if kill != check.want || tracker.IncludePossible != check.hasKilled {
 			t.Errorf("%s: kill is %t with %+v", check.name, kill, tracker)
 		}
 	}

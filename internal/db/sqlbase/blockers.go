@@ -51,6 +51,15 @@ func (s *Server) ListBlockingSessions(ctx context.Context, waited time.Duration,
 		}
 		found.WaitingFor = sessions[blocked].state
 		found.Clients, err = s.findHoldersToKill(ctx, l, sortedClients(sessions), found.WaitingFor, waited, includePossible)
+		if err != nil {
+			return err
+		}
+		// If the wait has ended meanwhile, the server reported no holder, and other sessions were taken for it.
+		waiter := sessions[blocked]
+		sessions, err = s.queryProcessList(ctx, l)
+		if !slices.ContainsFunc(sessions, func(c processEntry) bool { return c.Thread == waiter.Thread && c.state == waiter.state }) {
+			found = db.BlockingSessions{}
+		}
 		return err
 	})
 	if err != nil {
