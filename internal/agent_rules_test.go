@@ -188,7 +188,7 @@ func changesServer(method *types.Func) bool {
 	if owner == "preheat.Server" || strings.HasPrefix(owner, "db.") && types.IsInterface(receiver.Type()) {
 		return !slices.Contains([]string{"Activity", "ApplierWork", "BinlogState", "Certificates", "CheckClonedGTIDs", "CheckClonePlugin",
 			"CheckAgentLogin", "CheckWriterLogin", "ReadAccounts",
-			"CheckSourceLogin", "Close", "FindLockHolders", "ListBlockingSessions", "ReadProbe", "TLSFiles"}, name)
+			"CheckSourceLogin", "Close", "FindLockHolders", "ListBlockingSessions", "ListUnknownEvents", "ReadProbe", "TLSFiles"}, name)
 	}
 	return name == "StopReplication"
 }

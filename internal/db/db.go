@@ -68,6 +68,9 @@ type Server interface {
 	// has changed, and reports whether it wrote.
 	SaveScheduledEventStates(ctx context.Context) (changed bool, err error)
 
+	// ListUnknownEvents lists the scheduled events that EnableScheduledEvents leaves to the operator.
+	ListUnknownEvents(ctx context.Context) ([]string, error)
+
 	// ApplierWork returns the applier's progress in the transactions that it has not committed yet.
 	ApplierWork(ctx context.Context) (UncommittedApplierWork, error)
 
@@ -206,8 +209,8 @@ type PrimaryOps interface {
 	// primary. The server refreshes its transaction list only if the list has not been read for
 	// TransactionPollInterval.
 	OpenTransactions(ctx context.Context) ([]Transaction, error)
-	// RunningStatements lists the statements that clients are running. It excludes Baton's own
-	// sessions and replication.
+	// RunningStatements lists the statements that clients and scheduled events are running. It excludes
+	// Baton's own sessions and replication.
 	RunningStatements(ctx context.Context) ([]Statement, error)
 	// SessionStates is like Observer.SessionStates.
 	SessionStates(ctx context.Context) ([]drain.Session, error)

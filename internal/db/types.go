@@ -165,7 +165,7 @@ type Statement struct {
 	Thread uint64
 	User   string
 	Host   string
-	Local  bool          // the client is connected through the Unix socket
+	Local  bool          // the client is connected through the Unix socket, or is a scheduled event
 	Age    time.Duration // run time of the statement, in whole seconds
 	Query  string
 }

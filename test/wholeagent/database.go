@@ -168,6 +168,10 @@ func (d database) SaveScheduledEventStates(ctx context.Context) (none bool, _ er
 	return none, d.p.query(ctx)
 }
 
+func (d database) ListUnknownEvents(ctx context.Context) ([]string, error) {
+	return nil, d.p.query(ctx)
+}
+
 func (d database) ApplierWork(ctx context.Context) (db.UncommittedApplierWork, error) {
 	return queryValue(ctx, d.p, func() db.UncommittedApplierWork {
 		return db.UncommittedApplierWork{Rows: d.p.h.ApplierRows()}

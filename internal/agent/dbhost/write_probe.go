@@ -292,11 +292,20 @@ func (h *Host) watchDisk(ctx context.Context) {
 }
 
 // recordScheduledEvents records which scheduled events are enabled, so that the next primary can enable
-// them.
+// them. It also removes the events about which the operator has decided from the notice.
 func (h *Host) recordScheduledEvents(ctx context.Context) {
 	call, cancel := context.WithTimeout(ctx, h.opts.ActiveConfig().Settings.HangTimeout)
 	defer cancel()
 	if _, err := h.Database.SaveScheduledEventStates(call); err != nil {
 		h.opts.Log.Debug("failed to record the scheduled events", "err", err)
 	}
+	if _, facts := h.executor.ClusterState(); len(facts[h.opts.Config.Node].FindConditions(cluster.ScheduledEventsUnknown)) == 0 {
+		return
+	}
+	unknown, err := h.Database.ListUnknownEvents(call)
+	if err != nil {
+		h.opts.Log.Debug("failed to list the scheduled events", "err", err)
+		return
+	}
+	h.opts.Loop.UpdateNode(func(n *node.Node) { n.Conditions.Set(cluster.ScheduledEventsUnknown, strings.Join(unknown, ", ")) })
 }

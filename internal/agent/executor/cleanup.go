@@ -69,6 +69,19 @@ func (h *Host) saveEventStates(ctx context.Context) {
 	}
 }
 
+// resumeScheduledEvents enables the scheduled events again after the last attempt of a switchover, so that
+// they skip no run until the rollback. No attempt may follow: a late ALTER EVENT would be a write after the
+// final position.
+func (h *Host) resumeScheduledEvents(ctx context.Context) {
+	err := h.withDBSessionWithin(ctx, cleanupTimeout, func(ctx context.Context, session db.Session) error {
+		_, _, err := session.EnableScheduledEvents(ctx)
+		return err
+	})
+	if err != nil && ctx.Err() == nil {
+		h.Log.WarnContext(ctx, "failed to enable the scheduled events: the rollback tries again", "err", err)
+	}
+}
+
 // tryDisablingEvents disables the scheduled events for as long as that makes progress, and reports whether
 // all are disabled. One event must not stop a change of the role.
 func (h *Host) tryDisablingEvents(ctx context.Context) (isDone bool) {

@@ -58,6 +58,7 @@ func (h *Host) drainPrimary(ctx context.Context, s reconcile.Step) (node.StepRes
 			h.Log.WarnContext(ctx, "client writes have resumed, and the switchover makes no further attempt", "err", err)
 			h.ReportProgress(err.Error() + "; no further attempt is made")
 			candidate.setCommitDelay(ctx, 0)
+			h.resumeScheduledEvents(ctx)
 			for ctx.Err() == nil { // do not return before cancellation, because the step would be started again
 				h.Time.Sleep(ctx, initialAttemptBackoff)
 			}

@@ -74,6 +74,31 @@ func (e scheduledEvent) isNewerThanRecord(wasEnabled map[string]bool) bool {
 	return isKnown && e.isReplicaSideDisabled() && !e.isAlteredLocally && e.alteredAt > second
 }
 
+// hasUnknownState reports whether the event is disabled as on a replica, and the record does not show whether
+// it should run.
+func (e scheduledEvent) hasUnknownState(wasEnabled map[string]bool) bool {
+	_, isRecorded := wasEnabled[e.String()]
+	return e.isReplicaSideDisabled() && (!isRecorded || e.isNewerThanRecord(wasEnabled))
+}
+
+// ListUnknownEvents implements db.Server.
+func (s *Server) ListUnknownEvents(ctx context.Context) (names []string, err error) {
+	err = s.ObserveConn.Use(ctx, func(l *Connection) error {
+		events, err := listEvents(ctx, l)
+		if err != nil {
+			return err
+		}
+		wasEnabled, err := readSavedEventStates(ctx, l)
+		for _, e := range events {
+			if e.hasUnknownState(wasEnabled) {
+				names = append(names, e.String())
+			}
+		}
+		return err
+	})
+	return names, err
+}
+
 // SaveScheduledEventStates implements db.Server. Calls run one at a time: otherwise an older reading
 // could be committed last, or the two transactions could deadlock.
 func (s *Server) SaveScheduledEventStates(ctx context.Context) (changed bool, err error) {
@@ -175,12 +200,11 @@ func (s *Session) EnableScheduledEvents(ctx context.Context) (enabled, unknown [
 		}
 		var failed []error
 		for _, e := range events {
-			ran, known := wasEnabled[e.String()]
 			switch {
 			case !e.isReplicaSideDisabled(), wouldBlockNextEvent(failed):
-			case !known, e.isNewerThanRecord(wasEnabled):
+			case e.hasUnknownState(wasEnabled):
 				unknown = append(unknown, e.String())
-			case ran:
+			case wasEnabled[e.String()]:
 				if err := s.setEventStatus(ctx, e, "ENABLE"); err != nil {
 					failed = append(failed, fmt.Errorf("enable event %s: %w", e, err))
 					continue

@@ -46,15 +46,16 @@ func (s *Session) OpenTransactions(ctx context.Context) (open []db.Transaction, 
 func (s *Session) RunningStatements(ctx context.Context) (running []db.Statement, err error) {
 	err = s.RunStepBesideReplication(ctx, "list running statements", func() error {
 		all, err := s.server.queryBriefProcessList(ctx, s.Conn)
-		if slices.ContainsFunc(all, func(c processEntry) bool { return c.isRunningClientStatement() && len(c.Query) > briefQueryLength }) {
+		if slices.ContainsFunc(all, func(c processEntry) bool { return c.isRunningStatement() && len(c.Query) > briefQueryLength }) {
 			all, err = s.server.scanProcessList(ctx, s.Conn, fullProcessListSQL+" WHERE info <> '' OR command = 'Busy'")
 		}
 		if err != nil {
 			return err
 		}
 		for _, c := range all {
-			if c.isRunningClientStatement() {
-				running = append(running, db.Statement{Thread: c.Thread, User: c.User, Host: c.Host, Local: c.Host == "localhost", Age: c.Age, Query: c.Query})
+			if c.isRunningStatement() {
+				isLocal := c.Host == "localhost" || c.isRunningEventStatement()
+				running = append(running, db.Statement{Thread: c.Thread, User: c.User, Host: c.Host, Local: isLocal, Age: c.Age, Query: c.Query})
 			}
 		}
 		slices.SortFunc(running, func(a, b db.Statement) int { return cmp.Or(cmp.Compare(b.Age, a.Age), cmp.Compare(a.Thread, b.Thread)) })

@@ -75,5 +75,17 @@ func (c processEntry) isRunningClientStatement() bool {
 	return c.isClient() && (c.command == "Busy" || c.command != "Sleep" && c.Query != "")
 }
 
+// isRunningEventStatement reports whether a scheduled event runs a statement. The server shows its session with
+// the command Connect.
+func (c processEntry) isRunningEventStatement() bool {
+	return !c.isInternal && c.command == "Connect" && c.Query != ""
+}
+
+func (c processEntry) isRunningStatement() bool {
+	return c.isRunningClientStatement() || c.isRunningEventStatement()
+}
+
 // isLoggingIn reports whether the client has not authenticated yet.
-func (c processEntry) isLoggingIn() bool { return !c.isInternal && c.command == "Connect" }
+func (c processEntry) isLoggingIn() bool {
+	return !c.isInternal && c.command == "Connect" && !c.isRunningEventStatement()
+}
