@@ -131,10 +131,13 @@ func parseJSONSettings(f inputFile) ([]Setting, error) {
 	}
 
 	var all []Setting
-	for dec.More() {
+	for { // Decoder.More would report a truncated file as a syntax error
 		name, err := dec.Token()
 		if err != nil {
 			return nil, wrap(err)
+		}
+		if name == json.Delim('}') {
+			return all, nil
 		}
 		s := Setting{File: f.path, Line: line(), Name: fmt.Sprint(name)}
 		var v any
@@ -144,10 +147,6 @@ func parseJSONSettings(f inputFile) ([]Setting, error) {
 		s.Value, s.list = formatValue(v)
 		all = append(all, s)
 	}
-	if _, err := dec.Token(); err != nil {
-		return nil, wrap(err)
-	}
-	return all, nil
 }
 
 // formatValue returns a value as text. For a list, it also returns the elements.
