@@ -200,9 +200,9 @@ func TestServiceFailover_SkipsARPProbeOnlyForVIPsOfFencedNode(t *testing.T) {
 		skips    bool
 	}{
 		"the previous node is fenced and has the VIP": {cluster.PhaseElecting, cluster.Fact{FencedEpoch: 4, Addresses: held}, true},
-		"its host is lost":                            {cluster.PhaseElecting, cluster.Fact{FencedEpoch: 2, Addresses: held}, false},
-		"it has released the VIP":                     {cluster.PhaseElecting, cluster.Fact{FencedEpoch: 4}, false},
-		"the failover is over":                        {cluster.PhaseSteady, cluster.Fact{FencedEpoch: 4, Addresses: held}, false},
+		"its host is lost":        {cluster.PhaseElecting, cluster.Fact{FencedEpoch: 2, Addresses: held}, false},
+		"it has released the VIP": {cluster.PhaseElecting, cluster.Fact{FencedEpoch: 4}, false},
+		"the failover is over":    {cluster.PhaseSteady, cluster.Fact{FencedEpoch: 4, Addresses: held}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			setupTwoNamespaces(t)

@@ -124,7 +124,7 @@ func (s *session) runWatched(ctx context.Context, isLong bool, read func(context
 		if cause := w.killIfNecessary(ctx); cause != nil {
 			s.killed = true
 			abandon()
-			<-done
+			<-done //nolint:errcheck // the cause replaces the error of the killed statement
 			return cause
 		}
 	}
