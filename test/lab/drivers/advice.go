@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -56,7 +57,7 @@ func (b *Bench) configureClient(ctx context.Context, s *benchCase) error {
 	return nil
 }
 
-// installAdvice runs `baton advise client`, and saves the files that it prints. Its only change is enableTLS.
+// installAdvice runs `baton advise client`, and saves the files that it prints. It changes only their TLS options.
 // It applies the kernel settings and compiles Go code; the client's program loads the other files.
 func (b *Bench) installAdvice(ctx context.Context, s *benchCase) error {
 	args := []string{"advise", "client", "--for", s.driver.AdviceKind, "--config", b.lab.ConfigFile(b.lab.DataNodes()[0]), "-o", "json"}
@@ -81,6 +82,8 @@ func (b *Bench) installAdvice(ctx context.Context, s *benchCase) error {
 		path := filepath.Join(dir, f.Name)
 		if s.client.TLS {
 			f.Text = enableTLS.Replace(f.Text)
+		} else {
+			f.Text = mariaDBJDBCURL.ReplaceAllString(f.Text, "${0}sslMode=disable&")
 		}
 		if err := os.WriteFile(path, []byte(f.Text), 0o644); err != nil {
 			return err
@@ -108,6 +111,9 @@ var enableTLS = strings.NewReplacer(
 	"createPool({", "createPool({ ssl: { rejectUnauthorized: false },",
 	"PDO::ATTR_ERRMODE", "PDO::MYSQL_ATTR_SSL_CIPHER => 'DEFAULT', PDO::MYSQL_ATTR_SSL_VERIFY_SERVER_CERT => false, PDO::ATTR_ERRMODE",
 )
+
+// mariaDBJDBCURL matches a URL of MariaDB Connector/J up to its options. That driver requires TLS by default.
+var mariaDBJDBCURL = regexp.MustCompile(`jdbc:mariadb://[^?\s]*\?`)
 
 // goAdviceFile is the name of the printed Go file, and of the placeholder that it replaces.
 const goAdviceFile = "database.go"

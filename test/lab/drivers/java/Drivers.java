@@ -131,7 +131,8 @@ public final class Drivers {
     /** The client's kind is POOL-DRIVER, such as hikari-mariadb. The pool jdbc means no pool. */
     private static Source openWithDefaults(Client client) throws Exception {
         String[] kind = client.kind.split("-");
-        String url = "jdbc:" + kind[1] + "://" + client.host + ":" + client.port + "/" + client.database;
+        String url = "jdbc:" + kind[1] + "://" + client.host + ":" + client.port + "/" + client.database
+            + (kind[1].equals("mariadb") ? "?sslMode=disable" : ""); // it requires TLS by default
         if (kind[0].equals("jdbc")) {
             return () -> DriverManager.getConnection(url, client.user, client.password);
         }
