@@ -36,7 +36,7 @@ PROGRAMS := ./cmd/baton ./cmd/baton-lab
 
 # These tools are pinned and built from source.
 export STATICCHECK := $(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2
-NFPM               := $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
+NFPM               := $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1
 CYCLONEDX          := $(GO) run github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
 GOVULNCHECK        := $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0
 
