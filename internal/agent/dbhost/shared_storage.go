@@ -43,7 +43,7 @@ func (h *Host) watchSharedStorage(ctx context.Context) {
 			}
 		case <-time.After(hang / 4):
 			report(cluster.StorageFact{IsStalled: true})
-			<-done //nolint:errcheck // the stall is already reported
+			<-done           //nolint:errcheck // the stall is already reported
 			next.Reset(hang) // the primary needs time to notice that its own disk works again
 		}
 	}
