@@ -1,6 +1,8 @@
 module github.com/baton-db/baton
 
-go 1.27
+go 1.27.0
+
+toolchain go1.27.5
 
 require (
 	github.com/coreos/go-oidc/v3 v3.22.0

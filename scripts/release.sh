@@ -40,7 +40,7 @@ check_input() {
 
 # Sets everything in the Go environment that affects the generated code.
 pin_toolchain() {
-	GOTOOLCHAIN=go$(awk '$1 == "go" { print $2; exit }' go.mod)
+	GOTOOLCHAIN=$(awk '$1 == "toolchain" { print $2; exit }' go.mod)
 	export GOTOOLCHAIN GOFLAGS='-trimpath -buildvcs=false' CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0 GOFIPS140=off
 	unset GOEXPERIMENT GOWORK GOOS GOARCH GZIP TAR_OPTIONS
 }

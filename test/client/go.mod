@@ -1,6 +1,6 @@
 module github.com/baton-db/baton/test/client
 
-go 1.27
+go 1.27.0
 
 require (
 	github.com/baton-db/baton v0.0.0
