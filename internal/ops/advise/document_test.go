@@ -191,7 +191,7 @@ baton advise client --for php --config ./baton.yaml
 
 With ` + "`-o json`" + `, each setting has the fields ` + "`where`" + `, ` + "`key`" + `, ` + "`value`" + ` and ` + "`reason`" + `, and ` + "`files`" + ` holds the code.
 The files for Java pools are for Spring Boot 3; Druid also needs ` + "`druid-spring-boot-3-starter`" + `.
-` + "`make bench-clients`" + ` runs the printed files, and changes only their TLS options: first a statement of 70 s, then writes during faults.
+` + "`make bench-clients`" + ` runs the printed files: first a statement of 70 s, then writes during faults. It changes only their TLS options.
 
 ## What the settings do
 
