@@ -46,6 +46,36 @@ func TestFailover_SkipsNodeInMaintenance(t *testing.T) {
 	}
 }
 
+func TestMaintenance_OnlyReplicaAcknowledgesAgainOnMySQL(t *testing.T) {
+	t.Parallel()
+	testReplicaInMaintenanceAcknowledgesAgain(startIncidentInPair(t, flavor.MySQL))
+}
+
+func TestMaintenance_OnlyReplicaAcknowledgesAgainOnMariaDB(t *testing.T) {
+	t.Parallel()
+	testReplicaInMaintenanceAcknowledgesAgain(startIncidentInPair(t, flavor.MariaDB))
+}
+
+func testReplicaInMaintenanceAcknowledgesAgain(c *incident) {
+	t, l, agents := c.t, c.lab, startupCase{t: c.t, l: c.lab}
+	setMaintenance(t, l, c.primary, c.replica, "on")
+	c.waitForTrueStatus(`in-maintenance`)
+
+	t.Log("the operator stops and starts replication")
+	execOn(t, l, c.replica, "STOP REPLICA")
+	waitUntilOutOfAckSet(t, l, c.primary, c.replica)
+	execOn(t, l, c.replica, "START REPLICA")
+	awaitFullAckSet(t, l, c.primary)
+
+	t.Log("the primary's agent is down until the lease has expired")
+	agents.kill(c.primary)
+	c.waitForTrueStatus(`electing`)
+	agents.start(c.primary)
+	waitUntilPrimary(t, l, c.primary)
+	c.waitForTrueStatus(`clients can write to PRIMARY`)
+	awaitFullAckSet(t, l, c.primary)
+}
+
 func setMaintenance(t *testing.T, l *lab.Lab, at, node, onOff string) {
 	t.Helper()
 	args := []string{"maintenance", node, onOff, "--socket", l.ControlSocket(at)}

@@ -60,6 +60,27 @@ func TestTrackMissingAcks_CountsDetectionTimeOnlyWhileCommitsWait(t *testing.T) 
 	}
 }
 
+func TestTrackMissingAcks_WaitsForMemberInMaintenanceOnlyWhileItReconnects(t *testing.T) {
+	maintenance := editRecord(func(r *cluster.Record) { *r = r.WithMaintenance(cluster.Maintenance{Node: "db2"}) })
+	noReceiver := editFact("db2", func(f *cluster.Fact) { f.Server.Replica.Receiver = false })
+	for name, tt := range map[string]struct {
+		change worldOption
+		leaves bool
+	}{
+		"the operator stopped the receiver": {func(*World) {}, true},
+		"the primary is being promoted":     {editRecord(func(r *cluster.Record) { r.Phase = cluster.PhasePromoting }), false},
+		"its report is from the election":   {editFact("db2", func(f *cluster.Fact) { f.RecordRev-- }), false},
+		"it joins the ack set":              {editRecord(func(r *cluster.Record) { r.Quorums[0].Members, r.Joining = nil, "db2" }), false},
+		"its server stopped before it saw the record": {
+			editFact("db2", func(f *cluster.Fact) { f.RecordRev, f.Server.State = f.RecordRev-1, cluster.ServerStopped }), true},
+	} {
+		w := newWorld(seenFrom("db1"), withAckMembers("db2"), maintenance, noReceiver, tt.change)
+		if leaves := len(TimedOutAckMembers(TrackMissingAcks(nil, w, testNow), w.Settings, testNow)) > 0; leaves != tt.leaves {
+			t.Errorf("%s: db2 leaves at once: %t, want %t", name, leaves, tt.leaves)
+		}
+	}
+}
+
 func TestUnreceivedCommits_LimitEachCommitsWait(t *testing.T) {
 	limit := testSettings().HandoffTimeout
 	for name, tt := range map[string]struct {

@@ -250,7 +250,8 @@ const joinStallTimeout = 500 * time.Millisecond
 // A replica that is still joining the set counts as not acknowledging whenever commits stall,
 // whatever it reports, because dropping that replica loses nothing. A member whose server is known
 // to be down times out immediately if commits would wait for it. So does a member that is being
-// replaced. All members time out once commits are overdue.
+// replaced, and one in maintenance unless its agent may be reconnecting it. All members time out
+// once commits are overdue.
 //
 // A server that refuses its agent's login is assumed to keep its last configuration. If the
 // primary's server refuses the login, no member is blocked, because the primary's GTID position
@@ -302,7 +303,7 @@ func TrackMissingAcks(previous map[cluster.NodeName]cluster.Instant, w World,
 	acking := slices.DeleteFunc(slices.Clone(members), func(m cluster.NodeName) bool { _, is := missing[m]; return is })
 	if len(acking) < w.Record.CurrentAckQuorum().K {
 		for m := range missing {
-			if w.isAckMemberUnavailable(m) {
+			if w.isAckMemberDown(m) || w.Record.MaintenanceOf(m) != nil && !w.mayBeReconnecting(m) {
 				missing[m] = min(missing[m], timedOutAt)
 			}
 		}
@@ -315,6 +316,12 @@ func TrackMissingAcks(previous map[cluster.NodeName]cluster.Instant, w World,
 		}
 	}
 	return missing
+}
+
+// mayBeReconnecting reports whether the agent of m may have stopped the receiver itself, for a
+// promotion or to enable semi-sync, or has not reported since.
+func (w World) mayBeReconnecting(m cluster.NodeName) bool {
+	return w.Record.Phase == cluster.PhasePromoting || w.Record.Joining == m || w.fact(m).RecordRev < w.RecordRev
 }
 
 // missingAcksAcrossEpochs returns the timeouts that continue while the primary takes the lease of a new

@@ -108,9 +108,13 @@ func (w World) isAcknowledging(m cluster.NodeName) bool {
 // isAckMemberUnavailable reports whether ack set member m cannot acknowledge for some time, because
 // its server is down, it is in maintenance, or it is rejoining.
 func (w World) isAckMemberUnavailable(m cluster.NodeName) bool {
+	return w.isAckMemberDown(m) || w.Record.MaintenanceOf(m) != nil
+}
+
+// isAckMemberDown reports whether the server of m has stopped, or is being repaired.
+func (w World) isAckMemberDown(m cluster.NodeName) bool {
 	state := w.fact(m).Server.State
-	return state == cluster.ServerStopped || state == cluster.ServerExiting ||
-		w.Record.MaintenanceOf(m) != nil || w.isRejoining(m)
+	return state == cluster.ServerStopped || state == cluster.ServerExiting || w.isRejoining(m)
 }
 
 // hasAcksFromOtherSite reports whether commits complete with acknowledgements from another site.
