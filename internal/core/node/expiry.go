@@ -72,8 +72,12 @@ func (n *Node) nextLeaseExpiryQuery(v lease.Voter, now cluster.Instant) (q *Leas
 // then, the old primary may still serve because of that grant, so this node must not stop
 // replication for an election. The result is 0 if the lease is kept in the store, because the
 // election then starts only after the lease has ended.
+//
+// A restarted agent does not know the earlier grants. It need not wait for them if this node took
+// the newest lease: the previous holder had stopped serving by then. Its voter still honors them.
 func (n *Node) endOfLeaseGrantToOtherNode(s TickInput) cluster.Instant {
-	if len(n.Cache.Record.Voters) == 0 {
+	isNewestHolder := s.Vote.GrantedTo == "" && n.Cache.Lease.Holder == n.Self
+	if len(n.Cache.Record.Voters) == 0 || isNewestHolder {
 		return 0
 	}
 	return s.Vote.EndOfGrantToOtherNode(n.Self)
