@@ -44,7 +44,7 @@ func newContainerPair(t *testing.T, engine, flavor string) containerPair {
 	p := containerPair{newHosts(t, systemd.ContainerHost, "db1", "db2", "w1"), engine, flavor}
 	p.SQLClient = []string{engine, "exec", "--env=MYSQL_PWD=" + containerRootPassword, "db", flavor}
 	dir := t.TempDir()
-	runLocal(t, "env", "LD_LIBRARY_PATH="+distributionLibraryPath(), "bash", "testdata/container-image.sh", flavor, dir, containerMySQLDir)
+	runLocal(t, "bash", "testdata/container-image.sh", flavor, dir, containerMySQLDir)
 	files := map[string]string{"/tmp/image.tar": filepath.Join(dir, "image.tar"), "/root/compose.yaml": "../../../docs/examples/containers/" + flavor + "/compose.yaml"}
 	if flavor == "mysql" {
 		files["/root/mysqlbinlog"] = containerMySQLDir + "/bin/mysqlbinlog"
@@ -62,13 +62,6 @@ func newContainerPair(t *testing.T, engine, flavor string) containerPair {
 	}
 	allowRootSSH(t, p.Hosts, "db1", p.Names[1:])
 	return p
-}
-
-// distributionLibraryPath returns the library directories of the machine's distribution. An image
-// gets only their libraries, but ld.so.conf may prefer others, such as those of a newer compiler.
-func distributionLibraryPath() string {
-	dirs, _ := filepath.Glob("/usr/lib/*-linux-gnu") // the pattern is valid
-	return strings.Join(dirs, ":")
 }
 
 func (p containerPair) runOnBoth(t *testing.T, script string) {

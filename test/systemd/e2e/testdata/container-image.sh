@@ -5,6 +5,9 @@
 set -euo pipefail
 flavor=$1 root=$2/root mysql=$(realpath -m "$3")
 PATH=$PATH:/usr/sbin
+# The image gets only the distribution's libraries, but ld.so.conf may prefer those of a newer compiler.
+LD_LIBRARY_PATH=$(printf '%s\n' /usr/lib/*-linux-gnu | paste -sd: -)
+export LD_LIBRARY_PATH
 
 # add_programs DIRECTORY NAME...: copies programs, and the system libraries that they need.
 add_programs() {
