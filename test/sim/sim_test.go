@@ -136,7 +136,8 @@ func TestInvariantChecks_DetectViolations(t *testing.T) {
 	}
 }
 
-// newHealthyWorld returns a lossless cluster at the end of a run without violations.
+// newHealthyWorld returns a lossless cluster at the end of a run without violations. The run has no
+// forced election, because that may lose acknowledged writes.
 func newHealthyWorld(t *testing.T) *world {
 	for seed := range uint64(100) {
 		w := newWorld(Options{Seed: seed})
@@ -144,7 +145,7 @@ func newHealthyWorld(t *testing.T) *world {
 		if w.settings.Durability != cluster.Lossless {
 			continue
 		}
-		if w.run(); w.result.Violation == "" {
+		if w.run(); w.result.Violation == "" && !w.result.Forced {
 			w.ended = false
 			return w
 		}
