@@ -94,6 +94,32 @@ func TestAgentRestart_KeepsClientsConnected(t *testing.T) {
 	checkSamePrimary()
 }
 
+func TestAgentCrash_KeepsClientsWritingWhileSwitchoverWaits(t *testing.T) {
+	t.Parallel()
+	c := startIncidentInPair(t, flavor.MySQL)
+	l := c.lab
+	execOn(t, l, c.primary, "CREATE TABLE app.locked (id INT PRIMARY KEY)")
+	// On a busy machine, the default lease can expire while the agent starts.
+	mustRunBaton(t, l, c.primary, "config", "set", "timing.lease=6s")
+	waitSteady(t, l)
+	noError(t, waitForSwitchoverCandidate(testContext(t), l, c.primary, c.replica))
+	defer c.holdLock("LOCK TABLES app.locked WRITE")()
+	var operator sync.WaitGroup
+	defer operator.Wait()
+	operator.Go(func() {
+		if _, err := runBaton(t, l, c.replica, "switchover"); err == nil {
+			t.Error("the switchover succeeded despite the lock")
+		}
+	})
+	waitForStatusOutput(t, l, c.asked, `blocked\s+by\s+a\s+lock`)
+
+	stop := c.keepWriting()
+	startupCase{t: t, l: l}.crashAgents(c.primary)
+	operator.Wait()
+	waitUntilPrimary(t, l, c.primary)
+	stop()
+}
+
 // An account statement that waits for an acknowledgement blocks all logins for as long as the server runs.
 func TestNewAgent_KillsFormerPrimaryWhoseLoginsAreLocked(t *testing.T) {
 	t.Parallel()

@@ -22,6 +22,9 @@ func planSwitchoverOnOldPrimary(in Input, plan *Plan) {
 		plan.WaitReason = fmt.Sprintf("%s has to apply %s", r.Candidate, d.At)
 		return
 	}
+	if planExtendingInheritedGate(in, plan) {
+		return
+	}
 
 	// Wait for the candidate to catch up before blocking clients. A lock, a long statement or an
 	// error may have stopped the candidate's applier, and clients must not be blocked in that case.
@@ -44,6 +47,21 @@ func planSwitchoverOnOldPrimary(in Input, plan *Plan) {
 	}
 
 	plan.addStep(LaneServer, drainStep(in))
+}
+
+// planExtendingInheritedGate makes a new agent extend the gate through which clients still write.
+// Otherwise the gate would close while the switchover waits. The step also resumes paused clients,
+// so it never runs beside the drain. The result is true if the drain must wait for it.
+func planExtendingInheritedGate(in Input, plan *Plan) bool {
+	if i := slices.IndexFunc(in.RunningSteps, func(s Step) bool { return s.StepKind == StepGateLease }); i >= 0 {
+		plan.addStep(LaneGate, in.RunningSteps[i])
+		return true
+	}
+	isDraining := slices.ContainsFunc(in.RunningSteps, func(s Step) bool { return s.StepKind == StepDrain })
+	if !in.Host.InheritedGate || in.LocalFact.Server.ReadOnly || isDraining {
+		return false
+	}
+	return !planOpeningGateUntilLeaseExpiry(in, plan)
 }
 
 // replicasNotYetOnCandidate returns the replicas that should replicate from the switchover's

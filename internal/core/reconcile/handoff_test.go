@@ -87,11 +87,22 @@ func TestSwitchover_PlansStepsOfEachNode(t *testing.T) {
 	moved := editPeer("db3", func(f *cluster.Fact) { f.Server.Replica = replicatingFrom("db2") })
 	drained := editPeer("db1", func(f *cluster.Fact) { f.FinalPosition = &cluster.Position{Epoch: 6, At: mustParseGTID("0-1-110")} })
 	stopped := editServer(func(s *cluster.ServerFact) { s.Replica.Started, s.Replica.Receiver = false, false })
+	inherited := editHost(func(h *Host) { h.InheritedGate = true })
+	running := func(kind StepKind) inputOption {
+		return func(in *Input) { in.RunningSteps = []Step{{StepKind: kind, Epoch: 6}} }
+	}
 	for name, tt := range map[string]struct {
 		in    Input
 		steps string
 		waits string
 	}{
+		// A new agent on the primary.
+		"it extends the open gate first":     {duringHandoff(primaryInput(), moved, inherited), "gate", ""},
+		"the drain waits for that step":      {duringHandoff(primaryInput(), moved, running(StepGateLease)), "gate", ""},
+		"it opens no gate beside the drain":  {duringHandoff(primaryInput(), moved, inherited, running(StepDrain)), "drain", ""},
+		"it opens no gate after a read_only": {duringHandoff(primaryInput(), inherited, editServer(func(s *cluster.ServerFact) { s.ReadOnly = true })), "drain", ""},
+		"it resumes no paused clients":       {duringHandoff(primaryInput(), moved, editHost(func(h *Host) { h.Gate = GateClientsPaused })), "drain", ""},
+
 		// The primary.
 		"writes continue until the other replica is repointed":   {duringHandoff(primaryInput()), "", "waiting for db3 to replicate from db2"},
 		"the primary drains once the other replica is repointed": {duringHandoff(primaryInput(), moved), "drain", ""},
