@@ -292,7 +292,10 @@ func TestReplayBinlogs_SucceedsOnlyAtRequestedPoint(t *testing.T) {
 		for _, name := range []string{"all", "gap", "short", "torn", "damaged"} {
 			db1.copyLogs(name)
 		}
-		spare.run(`rm gap/bin.000002 short/bin.00000[23]; truncate -s -5 torn/bin.000003
+		// The last commit is not always the last event: MariaDB appends a checkpoint some time after a rotation.
+		spare.run(`rm gap/bin.000002 short/bin.00000[23]
+			commit_end=$(mysqlbinlog torn/bin.000003 | sed -n 's/.*end_log_pos \([0-9]*\) .*Xid = .*/\1/p' | tail -n 1)
+			truncate -s $((${commit_end:?} - 5)) torn/bin.000003
 			printf X | dd of=damaged/bin.000003 bs=1 conv=notrunc seek=$(grep -abo 'order 5' damaged/bin.000003 | tail -n 1 | cut -d : -f 1)`)
 
 		spare.loadShop("old.sql")
