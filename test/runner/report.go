@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -166,7 +167,17 @@ func (r *report) hasResult(patterns []string) bool {
 	return false
 }
 
+// namePatterns holds the compiled form of each pattern, because a plan compares every pattern with every test.
+var namePatterns sync.Map
+
 func matchesName(pattern, name string) bool {
-	matched, _ := regexp.MatchString("^"+pattern+"$", name) // an invalid pattern matches nothing
-	return matched
+	compiled, ok := namePatterns.Load(pattern)
+	if !ok {
+		re, err := regexp.Compile("^" + pattern + "$")
+		if err != nil {
+			return false // an invalid pattern matches nothing
+		}
+		compiled, _ = namePatterns.LoadOrStore(pattern, re)
+	}
+	return compiled.(*regexp.Regexp).MatchString(name)
 }
