@@ -130,6 +130,7 @@ suite_system() {
 # Work that only computes runs at a lower priority, beside tests that mostly wait. A pipeline runs the
 # two sides concurrently: unlike a background job, it also receives an interrupt.
 package_checks() {
+	local -x GOGC=300 # the CPU limits these steps, so they collect garbage as rarely as the labs do
 	{
 		renice -n 10 -p "$BASHPID" >/dev/null
 		step 'long simulations and packages without goroutines' integration_tests plain parallel
