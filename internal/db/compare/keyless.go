@@ -2,6 +2,7 @@ package compare
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -70,18 +71,46 @@ func dismissStable(groups []*suspect, samples [2][]sample) {
 	}
 }
 
-// settleGroups records at most one difference, because a group has no meaning for the operator.
-func (t *tableComparison) settleGroups(ctx context.Context, q Request, groups []*suspect) error {
-	err := t.settle(ctx, q, groups)
-	var missing, extra int64
+// sumDistances returns how many rows the replica lacks, and how many only it has, in the included groups.
+func sumDistances(groups []*suspect, isIncluded func(*suspect) bool) (missing, extra int64) {
 	for _, group := range groups {
-		if group.isProven() && group.kind() != ExtraRows {
+		if isIncluded(group) && group.kind() != ExtraRows {
 			missing += group.distance()
 		}
-		if group.isProven() && group.kind() != MissingRows {
+		if isIncluded(group) && group.kind() != MissingRows {
 			extra += group.distance()
 		}
 	}
+	return missing, extra
+}
+
+// exceedingWrites returns the mismatched groups whose kind of difference the concurrent writes cannot
+// have caused. Without a key, the log tells only how many rows have changed. Missing and extra rows
+// each need their own proof: many missing rows do not prove that one extra row is more than a new insert.
+func exceedingWrites(mismatched, all []*suspect, rowImages int64) []*suspect {
+	if rowImages == 0 {
+		return mismatched
+	}
+	missing, extra := sumDistances(mismatched, func(s *suspect) bool { return !s.differsOnlyInFormat() })
+	provenMissing, provenExtra := sumDistances(all, (*suspect).isProven)
+	hasMissing, hasExtra := missing > rowImages || provenMissing > 0, extra > rowImages || provenExtra > 0
+	return slices.DeleteFunc(mismatched, func(s *suspect) bool {
+		switch {
+		case s.differsOnlyInFormat():
+			return !hasMissing && !hasExtra
+		case s.kind() == MissingRows:
+			return !hasMissing
+		case s.kind() == ExtraRows:
+			return !hasExtra
+		}
+		return !hasMissing || !hasExtra
+	})
+}
+
+// settleGroups records at most one difference, because a group has no meaning for the operator.
+func (t *tableComparison) settleGroups(ctx context.Context, q Request, groups []*suspect) error {
+	err := t.settle(ctx, q, groups)
+	missing, extra := sumDistances(groups, (*suspect).isProven)
 	found := Difference{Kind: ChangedRows, Rows: max(missing, extra), Detail: "the table has no usable key, so the rows cannot be named"}
 	switch {
 	case found.Rows == 0:

@@ -177,7 +177,11 @@ func (t *tableComparison) settle(ctx context.Context, q Request, suspects []*sus
 		if t.servers.isHeld && q.Op == opRows {
 			dismissChangedSinceHold(open, logged)
 		}
-		for _, s := range unexplained(open, logged, q.Op == opRows, [2]bool{samples[primary][0].inUse, samples[replica][0].inUse}) {
+		found := unexplained(open, logged, q.Op == opRows, [2]bool{samples[primary][0].inUse, samples[replica][0].inUse})
+		if q.Op != opRows {
+			found = exceedingWrites(found, suspects, logged.RowImages)
+		}
+		for _, s := range found {
 			if s.proofs++; s.differsOnlyInFormat() {
 				s.dismissed, t.result.Reason = true, VersionFormat
 				t.result.Detail = "the two server versions print some JSON numbers differently: compare again when the versions are equal"
@@ -214,25 +218,19 @@ func dismissMatching(suspects []*suspect, samples [2][]sample) {
 	}
 }
 
-// unexplained returns the suspects whose mismatch the logged changes cannot have caused.
+// unexplained returns the suspects whose mismatch the logged changes cannot have caused. Without a
+// key, exceedingWrites must check them too.
 func unexplained(suspects []*suspect, logged changes, byKey bool, inUse [2]bool) (found []*suspect) {
 	if !logged.RowsKnown || byKey && len(logged.Keys) != len(suspects) {
 		return nil
 	}
-	var distance int64
 	for i, s := range suspects {
 		// MyISAM shows appended rows only when the statement releases the table, which is after its commit.
 		canBeHidden := s.kind() == MissingRows && inUse[replica] || s.kind() == ExtraRows && inUse[primary]
 		if canBeHidden || s.content[primary] == s.content[replica] || byKey && logged.Keys[i] {
 			continue
 		}
-		if found = append(found, s); !s.differsOnlyInFormat() {
-			distance += s.distance()
-		}
-	}
-	// Without a key, the log tells only how many rows have changed.
-	if !byKey && logged.RowImages > 0 && distance <= logged.RowImages {
-		return nil
+		found = append(found, s)
 	}
 	return found
 }

@@ -17,7 +17,7 @@ const ampleTime = 5 * time.Minute
 var proofCases = []serverCase{
 	{"RowChangesBackForAnyKey", testChangeBackByKeyType}, {"RowChangesBackInAnyLogFormat", testChangeBackByFormat},
 	{"CommitWaitsForAcknowledgement", testWaitingCommit}, {"ConstantWrites", testConstantWrites}, {"DDLDuringRun", testDDL},
-	{"NewDuplicateHidesMissingRow", testHiddenDuplicate},
+	{"NewDuplicateHidesMissingRow", testHiddenDuplicate}, {"WriteKeepsKindOfDifferenceWithoutKey", testKindWithoutKey},
 }
 
 // runWithChangeBack compares one table in the worst possible order: the replica always reads after
@@ -142,6 +142,30 @@ func testHiddenDuplicate(t *testing.T, p testPair) {
 	}
 	report, err := Run(t.Context(), beforeInsert, afterInsert, Options{Tables: []string{"d"}})
 	checkReport(t, report, err, "t missing_rows")
+}
+
+// The replica always shows one write that the primary does not show. It contradicts the real difference.
+func testKindWithoutKey(t *testing.T, p testPair) {
+	const insert, remove = "INSERT INTO %s VALUES (1, 0)", "DELETE FROM %s WHERE id = 1 LIMIT 1"
+	for _, c := range []struct {
+		table, corruption, change, undo string
+		want                            DifferenceKind
+	}{
+		{"fewer", "DELETE FROM fewer WHERE id > 20", insert, remove, MissingRows},
+		{"more", "INSERT INTO more SELECT id + 100, v FROM more", remove, insert, ExtraRows},
+	} {
+		p.create(t, c.table, "", "InnoDB", 50)
+		p.corrupt(t, c.corruption)
+		report, err := p.runWithChangeBack(t, c.table, fmt.Sprintf(c.change, c.table), fmt.Sprintf(c.undo, c.table))
+		must(t, err)
+		// The groups are random, so the written row does not always leave a group of its own unsettled.
+		if got := report.Tables[0].Differences; len(got) != 1 || got[0].Kind != c.want {
+			t.Errorf("%s: got %+v, want %s", c.table, got, c.want)
+		}
+	}
+	// Real extra rows are still found beside many missing ones.
+	p.corrupt(t, "INSERT INTO fewer VALUES (99, 0), (999, 0), (9999, 0), (99999, 0)")
+	p.expect(t, Options{Tables: []string{"d.fewer"}}, "fewer changed_rows")
 }
 
 func onceIf(condition func(Progress) bool, do func()) func(Progress) {
