@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -33,7 +34,8 @@ type UnmanagedReplicaTracker struct {
 	Compensated, Unprotected bool
 	// IsRecurring is true from a return of Unprotected within RecurrenceWindow, until it has been absent that long.
 	IsRecurring bool
-	// LastReplicas is the last value of Acks.Replicas while an unmanaged replica acknowledged.
+	// LastReplicas is the last value of Acks.Replicas that was not empty. The server can still count a
+	// replica that it no longer lists.
 	LastReplicas string
 	// Verified is true if the ack set is known to have every commit that was confirmed to a client.
 	// It is false in a newly started agent, which also does not know yet whether Acks.Uncompensated
@@ -116,7 +118,7 @@ func (t *UnmanagedReplicaTracker) recordServerStatus(in Input) {
 	t.readCount, t.suspectedCount, t.waitCount = srv.ReadCount, excess, srv.SemiSyncSource.WaitCount
 	t.Acks.Count, t.Acks.Replicas, t.everDetected = count, "", t.everDetected || count > 0
 	if count > 0 {
-		t.Acks.Replicas, t.LastReplicas = names, names
+		t.Acks.Replicas, t.LastReplicas = names, cmp.Or(names, t.LastReplicas)
 	}
 }
 

@@ -183,3 +183,16 @@ func TestUnmanagedReplicas_RecurringRiskStaysReported(t *testing.T) {
 		}
 	}
 }
+
+func TestUnmanagedReplicas_NameOutlastsDisconnection(t *testing.T) {
+	r := newForeignFixture(0)
+	r.connect(3, 2, 3, 900)
+	r.run(2 * time.Second)
+	named := r.in.UnmanagedReplicas.Acks.Replicas
+	r.connect(3, 2, 3) // the replica has left the list, but is still counted
+	r.run(2 * time.Second)
+	r.connect(2, 2, 3)
+	if r.run(2 * time.Second); named == "" || r.in.UnmanagedReplicas.LastReplicas != named {
+		t.Errorf("got %+v, want the last replicas %q", r.in.UnmanagedReplicas, named)
+	}
+}
