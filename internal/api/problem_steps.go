@@ -171,7 +171,7 @@ func (st Status) hostSteps(reason cluster.Reason, n NodeStatus) []NextStep {
 	}
 	switch reason {
 	case cluster.RejectedMaintenance:
-		return []NextStep{newStep(StepRepair, "baton maintenance %s off", n.Name).withNote("when the work is finished")}
+		return []NextStep{newStep(StepRepair, "baton maintenance %s off", n.Name).withNote("when the work is finished, or if no other node can take over")}
 	case cluster.NodeUnreachable, cluster.PrimaryDown, cluster.ServerDown:
 		if n.RuntimeRole == RoleUnreachable {
 			return st.missingAgentSteps(n)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/baton-db/baton/internal/api"
@@ -74,6 +75,39 @@ func testReplicaInMaintenanceAcknowledgesAgain(c *incident) {
 	waitUntilPrimary(t, l, c.primary)
 	c.waitForTrueStatus(`clients can write to PRIMARY`)
 	awaitFullAckSet(t, l, c.primary)
+}
+
+func TestMaintenance_PrintedCommandEndsOutageOnMySQL(t *testing.T) {
+	t.Parallel()
+	testPrimaryIsLostDuringMaintenance(startIncidentInPair(t, flavor.MySQL))
+}
+
+func TestMaintenance_PrintedCommandEndsOutageOnMariaDB(t *testing.T) {
+	t.Parallel()
+	testPrimaryIsLostDuringMaintenance(startIncidentInPair(t, flavor.MariaDB))
+}
+
+// The only replica has every write, but its maintenance prevents the failover.
+func testPrimaryIsLostDuringMaintenance(c *incident) {
+	t, l := c.t, c.lab
+	setMaintenance(t, l, c.primary, c.replica, "on")
+	c.waitForTrueStatus(`in-maintenance`, `clients can write to PRIMARY`)
+	const countWrites = "SELECT COUNT(*) FROM app.writes WHERE run = -1"
+	acknowledged := mustQueryValue(t, l, c.primary, countWrites)
+
+	power, err := lab.FaultByName("power")
+	noError(t, err)
+	noError(t, l.Faults.Inject(testContext(t), power, c.primary))
+	status := c.waitForTrueStatus(`nobody-to-promote`, `repair +baton maintenance REPLICA off .*if no other node can take over`)
+	if strings.Contains(status, "failover --force") {
+		t.Errorf("the status offers a forced failover, which promotes no node in maintenance:\n%s", status)
+	}
+	waitForBatonOutput(t, l, c.asked, []string{"explain", "nobody-to-promote"}, "baton maintenance NODE off")
+
+	setMaintenance(t, l, c.replica, c.replica, "off")
+	waitUntilPrimary(t, l, c.replica)
+	awaitValue(t, l, c.replica, countWrites, acknowledged)
+	c.waitForTrueStatus(`clients can write to REPLICA`)
 }
 
 func setMaintenance(t *testing.T, l *lab.Lab, at, node, onOff string) {
