@@ -280,11 +280,11 @@ func durabilityText(st api.Status) string {
 
 func storeText(s api.StoreStatus) string {
 	text := ""
-	if s.Members > 0 {
+	switch {
+	case s.Unreachable: // the counts and the leader may be from before the loss of the quorum
+		text = "no quorum is reachable"
+	case s.Members > 0:
 		text = fmt.Sprintf("%d of %d members, leader %s", s.Healthy, s.Members, DashIfEmpty(string(s.Leader)))
-	}
-	if s.Unreachable {
-		text = strings.TrimSuffix("no quorum is reachable; "+text, "; ")
 	}
 	if s.Detail != "" {
 		text = strings.TrimPrefix(text+": "+StripControlChars(s.Detail), ": ")

@@ -44,7 +44,7 @@ var statusOfFaults = map[string]statusCase{
 	"crash":        {},
 	"power":        {isExternal: true, want: []string{`PRIMARY: node-unreachable.*\n(    effect .*\n)*    effect +PRIMARY: store-degraded`}},
 	"connections":  {isExternal: true, want: []string{`critical +PRIMARY: connections-exhausted`}},
-	"store-loss":   {isExternal: true, want: []string{`critical +store-silent`}},
+	"store-loss":   {isExternal: true, want: []string{`critical +store-silent`, `(?m)^  store +no quorum is reachable(:|$)`}},
 	"agents-apart": {isExternal: true, want: []string{`\A\w+: unknown whether`}},
 }
 
