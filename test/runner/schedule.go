@@ -156,6 +156,9 @@ func planPool(tests []poolTest, times map[string]usage, slots int) []poolJob {
 	jobOfGroup := map[int]int{}
 	for _, t := range tests {
 		group := slices.IndexFunc(sharedLabGroups, t.isIn)
+		if t.isIn(exclusiveTests) {
+			group = -1 // the rest of its group need not run alone
+		}
 		if _, exists := jobOfGroup[group]; !exists || group < 0 {
 			jobOfGroup[group], jobs = len(jobs), append(jobs, poolJob{slots: 1})
 		}

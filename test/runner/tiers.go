@@ -130,6 +130,7 @@ var (
 		"TestSwitchoverUnderLoad_.*",
 		// These fail if the machine stalls for a fraction of a second.
 		"TestLinkFlap_.*", "TestAgentRestart_WithShortLeaseCausesNoFailover", "TestLabBench_ComparesServiceFailoverWithKeepalived",
+		"TestSwitchover_LockedCandidateDoesNotBlockWrites",
 	}
 
 	// heavyTests take two slots, because they need more than one core or use short timers.

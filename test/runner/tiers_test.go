@@ -143,3 +143,11 @@ func TestTiers_GroupsHaveOnePackageAndVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestTiers_ExclusiveTestLeavesItsGroup(t *testing.T) {
+	const exclusive = "TestSwitchover_LockedCandidateDoesNotBlockWrites"
+	jobs := planPool([]poolTest{{name: "TestSwitchover_A"}, {name: exclusive}, {name: "TestSwitchover_B"}}, nil, 3)
+	if len(jobs) != 2 || jobs[0].String() != exclusive || jobs[0].slots != 3 || jobs[1].slots != 1 {
+		t.Errorf("got %+v, want the exclusive test alone, and the others in one slot", jobs)
+	}
+}
