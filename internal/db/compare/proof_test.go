@@ -211,3 +211,17 @@ func TestMismatch_IsNoDifferenceIfLogHasUnknownChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestMismatch_WithoutKeyNeedsMoreRowsOfItsKindThanWrites(t *testing.T) {
+	group := func(onPrimary, onReplica int64) *suspect {
+		s := &suspect{}
+		s.content[primary].Rows, s.content[replica].Rows = onPrimary, onReplica
+		return s
+	}
+	missing, extra := group(5, 0), group(0, 2)
+	for rowImages, want := range map[int64][]*suspect{0: {missing, extra}, 1: {missing, extra}, 2: {missing}, 5: {}} {
+		if got := exceedingWrites([]*suspect{missing, extra}, nil, rowImages); !slices.Equal(got, want) {
+			t.Errorf("with %d changed rows, got %d groups, want %d", rowImages, len(got), len(want))
+		}
+	}
+}

@@ -42,6 +42,9 @@ var lossMutants = wiringTable{
 	"db/compare/proof.go": {
 		{"comparisons", "unknown event counts as no change", "!logged.RowsKnown || byKey", "byKey"},
 	},
+	"db/compare/keyless.go": {
+		{"comparisons", "missing rows prove an extra row", "extra > rowImages ||", "missing+extra > rowImages ||"},
+	},
 	"db/compare/held.go": {
 		{"comparisons", "reused key explains a held row", " && !(logged.Inserted[i] && s.content[replica].Rows > 0)", ""},
 		{"comparisons", "held server may write during a comparison", "!held.Logged.Equal(p.initialGTIDs)", "false"},
