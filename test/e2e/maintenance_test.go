@@ -95,9 +95,7 @@ func testPrimaryIsLostDuringMaintenance(c *incident) {
 	const countWrites = "SELECT COUNT(*) FROM app.writes WHERE run = -1"
 	acknowledged := mustQueryValue(t, l, c.primary, countWrites)
 
-	power, err := lab.FaultByName("power")
-	noError(t, err)
-	noError(t, l.Faults.Inject(testContext(t), power, c.primary))
+	mustInjectFault(t, l, "power", c.primary)
 	status := c.waitForTrueStatus(`nobody-to-promote`, `repair +baton maintenance REPLICA off .*if no other node can take over`)
 	if strings.Contains(status, "failover --force") {
 		t.Errorf("the status offers a forced failover, which promotes no node in maintenance:\n%s", status)
