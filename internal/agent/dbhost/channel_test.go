@@ -1,6 +1,7 @@
 package dbhost
 
 import (
+	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
@@ -62,5 +63,37 @@ func TestDesiredSource_RetriesFailedTLSSoonOnlyOnce(t *testing.T) {
 		if got := m.desiredSource("db1", nil).TLS.Enabled; got != step.wantOn {
 			t.Errorf("after %s, TLS is enabled: %t, want %t", step.at, got, step.wantOn)
 		}
+	}
+}
+
+// The server is also polled between the choice of new options and the statement that sets them.
+// Such a poll shows the previous options, and must not prevent the fallback.
+func TestDesiredSource_FallsBackDespitePollDuringReconnect(t *testing.T) {
+	plain, encrypted := cluster.ChannelTLS{}, cluster.ChannelTLS{Enabled: true}
+	verified := cluster.ChannelTLS{Enabled: true, Verify: true, CA: "/ca.pem"}
+	for name, wantOrder := range map[string][]cluster.ChannelTLS{
+		"encrypted channel": {verified, encrypted},
+		"plain channel":     {verified, encrypted, plain},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := &config.Config{DataDir: t.TempDir()}
+			c.Server.Replication.TLS, c.Server.Replication.CA = true, verified.CA
+			m := &replicationChannelManager{config: c, activeConfig: func() *config.Active { return &config.Active{} },
+				clock: func() cluster.Instant { return 0 }, tlsFailures: map[cluster.ChannelTLS]tlsFailure{}, log: slog.New(slog.DiscardHandler),
+				loginBackoff: func(cluster.NodeName) *dbtls.LoginBackoff { return nil },
+				nodeFacts:    func() map[cluster.NodeName]cluster.Fact { return nil }}
+			replica := cluster.ReplicaFact{Source: "db1", Receiver: true, TLS: wantOrder[len(wantOrder)-1]}
+			poll := func() { m.observe(cluster.ServerFact{Replica: replica}, continuity.ChannelPositioning{}) }
+			poll()
+			for i, want := range wantOrder {
+				got := m.prepareSource("db1").TLS
+				if got != want {
+					t.Fatalf("attempt %d uses %+v, want %+v", i+1, got, want)
+				}
+				poll()
+				replica = cluster.ReplicaFact{Source: "db1", TLS: got, TLSFailed: true}
+				poll()
+			}
+		})
 	}
 }

@@ -34,17 +34,34 @@ type TLSState struct {
 
 // WithObservation returns the TLS state updated from the replica's current status. source is the
 // level of TLS support of the server that the replica replicates from.
+//
+// Baton records a trial before it sets the options, so the status may still show the previous ones.
+// Such a status neither ends the trial nor turns the options of an earlier trial into the baseline.
 func (m TLSState) WithObservation(replica cluster.ReplicaFact, source cluster.TLSSupport, policy TLSPolicy) TLSState {
 	switch {
 	case !replica.TLS.Enabled && replica.Receiver && replica.Source != "" && !policy.TLS:
 		return TLSState{} // the operator has turned TLS off, and the configuration allows it
 	case !replica.TLS.Enabled:
 	case replica.Receiver:
-		return TLSState{Baseline: replica.TLS, Encrypted: m.Encrypted || source.AcceptsTLS()}
-	case replica.TLS != m.Trial:
+		m.Baseline, m.Encrypted = replica.TLS, m.Encrypted || source.AcceptsTLS()
+		if replica.TLS == m.Trial || policy.IsMetBy(replica.TLS) {
+			m.Trial = cluster.ChannelTLS{}
+		}
+	case !m.isTrial(replica.TLS, policy):
 		m.Baseline = replica.TLS
 	}
 	return m
+}
+
+// isTrial reports whether options are those of the current trial, or the stricter ones that Baton
+// tries first.
+func (m TLSState) isTrial(options cluster.ChannelTLS, p TLSPolicy) bool {
+	return options == m.Trial || m.Trial.Enabled && p.CA != "" && options == withVerification(m.Baseline, p)
+}
+
+func withVerification(t cluster.ChannelTLS, p TLSPolicy) cluster.ChannelTLS {
+	t.Enabled, t.Verify, t.CA = true, true, p.CA
+	return t
 }
 
 // StrictestPeerTLS returns the connection settings of the peer with the strictest TLS options. A
@@ -88,8 +105,7 @@ func ChooseTLS(minimum cluster.ChannelTLS, p TLSPolicy, support cluster.TLSSuppo
 	}
 	encrypted := minimum
 	encrypted.Enabled = true
-	verified := encrypted
-	verified.Verify, verified.CA = true, p.CA
+	verified := withVerification(minimum, p)
 	switch {
 	case p.CA != "" && support != cluster.TLSUnverified && !hasFailed(verified):
 		return verified

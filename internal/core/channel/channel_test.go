@@ -66,6 +66,12 @@ func TestTLSState_RecordsObservedTLSOptionsOfChannel(t *testing.T) {
 		"fallback to plain text without an error": {TLSState{}, connected(encryptedChannel), cluster.TLSNone, TLSPolicy{}, TLSState{Baseline: encryptedChannel}},
 		"trial options are not the baseline":      {TLSState{Trial: verifiedChannel}, cluster.ReplicaFact{TLS: verifiedChannel}, "", strictPolicy, TLSState{Trial: verifiedChannel}},
 		"trial that connected":                    {TLSState{Trial: adoptedChannel}, connected(adoptedChannel), cluster.TLSUsable, strictPolicy, known},
+		"trial not yet set": {TLSState{Trial: verifiedChannel}, connected(encryptedChannel), cluster.TLSUsable, strictPolicy,
+			TLSState{Baseline: encryptedChannel, Encrypted: true, Trial: verifiedChannel}},
+		"second trial not yet set": {TLSState{Trial: encryptedChannel}, cluster.ReplicaFact{TLS: verifiedChannel}, "", strictPolicy, TLSState{Trial: encryptedChannel}},
+		"operator's options during a trial": {TLSState{Trial: verifiedChannel}, cluster.ReplicaFact{TLS: adoptedChannel}, "", strictPolicy,
+			TLSState{Baseline: adoptedChannel, Trial: verifiedChannel}},
+		"trial no longer required": {TLSState{Trial: verifiedChannel}, connected(adoptedChannel), cluster.TLSUsable, TLSPolicy{}, known},
 	} {
 		if got := tt.before.WithObservation(tt.replica, tt.source, tt.policy); got != tt.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, tt.want)
