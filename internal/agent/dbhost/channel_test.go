@@ -31,16 +31,20 @@ func TestWithLocalFiles_ReplacesMissingTLSFiles(t *testing.T) {
 	}
 }
 
+func newTestChannelManager(c *config.Config, now func() cluster.Instant) *replicationChannelManager {
+	return &replicationChannelManager{config: c, activeConfig: func() *config.Active { return &config.Active{} },
+		clock: now, tlsFailures: map[cluster.ChannelTLS]tlsFailure{}, log: slog.New(slog.DiscardHandler),
+		loginBackoff: func(cluster.NodeName) *dbtls.LoginBackoff { return nil },
+		nodeFacts:    func() map[cluster.NodeName]cluster.Fact { return nil }}
+}
+
 // A connection that breaks during the first handshake must not leave the channel unencrypted for
 // long. Options that fail again must not interrupt replication often.
 func TestDesiredSource_RetriesFailedTLSSoonOnlyOnce(t *testing.T) {
 	var now cluster.Instant
 	c := &config.Config{}
 	c.Server.Replication.TLS = true
-	m := &replicationChannelManager{config: c, activeConfig: func() *config.Active { return &config.Active{} },
-		clock: func() cluster.Instant { return now }, tlsFailures: map[cluster.ChannelTLS]tlsFailure{},
-		loginBackoff: func(cluster.NodeName) *dbtls.LoginBackoff { return nil },
-		nodeFacts:    func() map[cluster.NodeName]cluster.Fact { return nil }}
+	m := newTestChannelManager(c, func() cluster.Instant { return now })
 	m.state.Trial = cluster.ChannelTLS{Enabled: true}
 	failed := cluster.ServerFact{Replica: cluster.ReplicaFact{Source: "db1", TLS: m.state.Trial, TLSFailed: true}}
 	for _, step := range []struct {
@@ -78,10 +82,7 @@ func TestDesiredSource_FallsBackDespitePollDuringReconnect(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := &config.Config{DataDir: t.TempDir()}
 			c.Server.Replication.TLS, c.Server.Replication.CA = true, verified.CA
-			m := &replicationChannelManager{config: c, activeConfig: func() *config.Active { return &config.Active{} },
-				clock: func() cluster.Instant { return 0 }, tlsFailures: map[cluster.ChannelTLS]tlsFailure{}, log: slog.New(slog.DiscardHandler),
-				loginBackoff: func(cluster.NodeName) *dbtls.LoginBackoff { return nil },
-				nodeFacts:    func() map[cluster.NodeName]cluster.Fact { return nil }}
+			m := newTestChannelManager(c, func() cluster.Instant { return 0 })
 			replica := cluster.ReplicaFact{Source: "db1", Receiver: true, TLS: wantOrder[len(wantOrder)-1]}
 			poll := func() { m.observe(cluster.ServerFact{Replica: replica}, continuity.ChannelPositioning{}) }
 			poll()
