@@ -35,12 +35,13 @@ func TestSSO_WorksWithRealBrowserAndProvider(t *testing.T) {
 		trustLocalProxy(o)
 		o.Provider = p
 	})
-	proxy := startPrefixProxy(t, agent)
-	p.URL = proxy.URL + "/db/shop/"
+	proxy := newPrefixProxy(t, agent)
+	p.URL = "https://" + proxy.Listener.Addr().String() + "/db/shop/"
 	tomorrow := http.NewServeMux()
 	tomorrow.Handle("/", proxy.Config.Handler)
 	tomorrow.HandleFunc("/tomorrow", func(http.ResponseWriter, *http.Request) { shop.AdvanceClock(24 * time.Hour) })
 	proxy.Config.Handler = tomorrow
+	proxy.StartTLS() // last, because its goroutines read the settings above
 
 	out, err := exec.CommandContext(t.Context(), "node", "browser/login.mjs", proxy.URL+"/db/shop", p.Issuer, "s3cret", proxy.URL+"/tomorrow").CombinedOutput()
 	t.Logf("%s", out)

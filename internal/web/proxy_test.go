@@ -21,9 +21,9 @@ func trustLocalProxy(o *Options) {
 	o.Authenticator.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
 }
 
-// startPrefixProxy starts a reverse proxy that terminates TLS and serves the agent's pages under
+// newPrefixProxy returns an unstarted reverse proxy that serves the agent's pages under
 // /db/shop.
-func startPrefixProxy(t *testing.T, agent string) *httptest.Server {
+func newPrefixProxy(t *testing.T, agent string) *httptest.Server {
 	t.Helper()
 	to, err := url.Parse(agent)
 	if err != nil {
@@ -34,7 +34,6 @@ func startPrefixProxy(t *testing.T, agent string) *httptest.Server {
 		r.SetXForwarded()
 	}}))
 	proxy.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, 0) // browsers reject the test certificate
-	proxy.StartTLS()
 	t.Cleanup(proxy.Close)
 	return proxy
 }
@@ -46,7 +45,8 @@ func TestLogin_WorksUnderProxyPathPrefix(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	proxy := startPrefixProxy(t, agent)
+	proxy := newPrefixProxy(t, agent)
+	proxy.StartTLS()
 
 	browser := proxy.Client()
 	browser.Jar, _ = cookiejar.New(nil)
