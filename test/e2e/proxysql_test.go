@@ -116,6 +116,10 @@ func waitProxySQLRoutesToPrimary(t *testing.T, l *lab.Lab, p *proxysqltest.Serve
 // must detect the change and revert it.
 func testManualProxySQLChangeIsReverted(t *testing.T, l *lab.Lab, p *proxysqltest.Server) {
 	waitProxySQLRoutesToPrimary(t, l, p)
+	// The status can be older than the last change of the readers. After an interruption, it is current.
+	closeProxySQL(t, l, p)
+	reopenProxySQL(t, l, p)
+	waitProxySQLRoutesToPrimary(t, l, p)
 	primary := currentPrimary(t, l)
 	st, err := l.Agents.Status(testContext(t), primary)
 	if err != nil {
@@ -125,9 +129,12 @@ func testManualProxySQLChangeIsReverted(t *testing.T, l *lab.Lab, p *proxysqltes
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Baton must not be in the middle of a check: it would revert the change without having observed it.
+	closeProxySQL(t, l, p)
 	replica, _, _ := strings.Cut(l.DirectAddress(replicaNames(l, primary)[0]), ":")
 	p.Exec("INSERT OR REPLACE INTO mysql_servers (hostgroup_id, hostname, status) VALUES (10, '"+replica+"', 'ONLINE')",
 		"LOAD MYSQL SERVERS TO RUNTIME")
+	reopenProxySQL(t, l, p)
 	if err := waitStatus(testContext(t), l, "Baton has repaired the ProxySQL configuration", []string{primary}, func(st api.Status) error {
 		e, err := endpointStatusByName(st, "proxysql")
 		if err == nil && e.RepairCount <= before.RepairCount {
@@ -154,12 +161,31 @@ func testSwitchoverWithProxySQLDown(t *testing.T, l *lab.Lab, p *proxysqltest.Se
 	}
 	waitProxySQLReportedDown(t, l)
 	assertAddressAcceptsWrites(t, l, "10.77.0.50:3306")
+	reopenProxySQL(t, l, p)
+	waitProxySQLRoutesToPrimary(t, l, p)
+}
+
+// closeProxySQL closes the admin interface, and waits until the primary's agent has failed to connect.
+func closeProxySQL(t *testing.T, l *lab.Lab, p *proxysqltest.Server) {
+	t.Helper()
+	p.Close()
+	noError(t, waitStatus(testContext(t), l, "the agent cannot connect to ProxySQL", []string{currentPrimary(t, l)}, func(st api.Status) error {
+		e, err := endpointStatusByName(st, "proxysql")
+		if err == nil && !strings.Contains(e.Because, "connection refused") {
+			err = fmt.Errorf("the endpoint status is %+v", e)
+		}
+		return err
+	}))
+}
+
+// reopenProxySQL makes the closed admin interface accept connections again.
+func reopenProxySQL(t *testing.T, l *lab.Lab, p *proxysqltest.Server) {
+	t.Helper()
 	listener, err := l.Network.Listen(proxySQLAdminHost, proxySQLAdminAddress)
 	if err != nil {
 		t.Fatal(err)
 	}
 	p.Serve(listener)
-	waitProxySQLRoutesToPrimary(t, l, p)
 }
 
 // waitProxySQLReportedDown waits until the status API reports that ProxySQL's admin interface does
